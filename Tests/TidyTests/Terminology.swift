@@ -51,6 +51,9 @@ enum Terminology {
   private static let releasedNames: [(file: String, name: Substring)] = [
     ("/HostReport.swift", "appointment"), ("/MachineState.swift", "trouble"), ("/RegionReport.swift", "trouble"),
     ("/PatchCommand.swift", "patience"), ("/PageSpace.swift", "waitForRoom"),
+    // The first is a JSON key, and the others hold the same value.
+    ("/WriterAssignment.swift", "appointment"), ("/FailureDetector.swift", "appointment"),
+    ("/FailoverPolicy.swift", "appointment"),
   ]
   private static let declarationKeywords: Set<Substring> = [
     "func", "var", "let", "struct", "class", "enum", "actor", "protocol", "typealias",

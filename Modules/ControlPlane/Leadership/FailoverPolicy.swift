@@ -86,7 +86,7 @@ package struct FailoverPolicy: Sendable {
   /// Returns the assignment to propose now, if any; call it at least ten times a second.
   package mutating func decide(now: Instant) -> Proposal? {
     roll.tick(now: now)
-    let hosts = roll.heard(now: now)
+    let hosts = roll.recentStates(now: now)
     if !hosts.isEmpty, firstReportAt == nil { firstReportAt = now }
     let reason = reasonToMove(hosts, now)
     guard let stored else { return nil }

@@ -66,7 +66,7 @@ package struct FailureDetector: Sendable {
   /// The names of the known hosts that can run the writer, including unreachable ones.
   var candidates: [String] { entries.filter(\.state.isCandidate).map(\.state.name) }
   /// Returns the last reported state of each reachable host, sorted by name.
-  package func heard(now: Instant) -> [HostState] {
+  package func recentStates(now: Instant) -> [HostState] {
     entries.filter { Self.isReachable($0, now) }.map(\.state)
   }
   private static func isReachable(_ entry: Entry, _ now: Instant) -> Bool {
@@ -105,12 +105,12 @@ extension FailureDetector {
   package func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
     guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,
-      let former = heard(now: now).first(where: { $0.name == appointment.predecessor && $0.name != name })
+      let former = recentStates(now: now).first(where: { $0.name == appointment.predecessor && $0.name != name })
     else { return true }
     return former.duty == .follows
   }
   /// Returns whether the assigned host is reachable and reports that it reaches a write quorum of storage nodes.
   package func hearsWriter(now: Instant) -> Bool {
-    heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
+    recentStates(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }
 }

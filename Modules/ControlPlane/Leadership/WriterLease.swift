@@ -59,7 +59,7 @@ package struct WriterLease: Sendable {
     if now.nanoseconds(since: tickedAt) > Self.pauseMax { resumedAt = now }
     tickedAt = now
     guard let assignment = detector.appointment else { return }
-    let others = detector.heard(now: now).filter { $0.name != host }
+    let others = detector.recentStates(now: now).filter { $0.name != host }
     let assigned = others.first { $0.name == assignment.host }
     let hasEvidence: Bool
     if assignment.host == host {

@@ -4,7 +4,7 @@ import Foundation
 /// A blocking client of a cluster that another process runs, for one thread at a time.
 package final class ControlClient {
   /// The timeout in seconds for a process's first answer, which is immediate unless the process hangs.
-  package static let patience = 10
+  package static let timeoutSeconds = 10
 
   private let socket: LineSocket
   private let directory: String
@@ -21,7 +21,7 @@ package final class ControlClient {
   ///   - duringStart: Whether to accept a starting cluster, which performs only the requests `events` and `stop`.
   ///   - seconds: The timeout for the first answer.
   package init(
-    directory: String, duringStart: Bool, seconds: Int = ControlClient.patience
+    directory: String, duringStart: Bool, seconds: Int = ControlClient.timeoutSeconds
   ) throws(ControlError) {
     self.directory = directory
     do throws(ControlError) { socket = try LineSocket(path: ClusterDirectory.socketPath(in: directory)) } catch {

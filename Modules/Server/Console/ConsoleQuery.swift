@@ -171,7 +171,7 @@
       -> any UserConnection
     {
       var status: ClusterStatus?
-      try client.ask(ControlRequest(.status), within: ControlClient.patience) {
+      try client.ask(ControlRequest(.status), within: ControlClient.timeoutSeconds) {
         if case .status(let found) = $0 { status = found }
       }
       guard let address = EngineAddress(reported: status?.instances.first { $0.identifier == instance }?.address),

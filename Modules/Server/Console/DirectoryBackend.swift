@@ -30,7 +30,7 @@
         return all.entries.map { ConsoleEvent(time: $0.time, kind: $0.level, text: "\($0.host): \($0.text)") }
       }
       var events: [ConsoleEvent] = []
-      try client.ask(ControlRequest("events", ["follow": "no"]), within: ControlClient.patience) { reply in
+      try client.ask(ControlRequest("events", ["follow": "no"]), within: ControlClient.timeoutSeconds) { reply in
         if case .event(let time, let level, let text) = reply {
           events.append(ConsoleEvent(time: time, kind: level, text: text))
         }

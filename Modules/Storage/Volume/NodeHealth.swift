@@ -59,7 +59,7 @@ struct NodeHealthTracker: Sendable, Equatable {
   func health(now: Instant) -> [RepairPlanner.NodeHealth] {
     nodes.map {
       RepairPlanner.NodeHealth(
-        node: $0.placement.node, zone: $0.placement.zone, lastHeard: $0.lastMessageAt, upSince: $0.upSince ?? now)
+        node: $0.placement.node, zone: $0.placement.zone, lastMessageAt: $0.lastMessageAt, upSince: $0.upSince ?? now)
     }
   }
 

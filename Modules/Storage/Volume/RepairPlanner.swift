@@ -48,14 +48,14 @@ public struct RepairPlanner: Sendable {
     /// The node's zone.
     package var zone: ZoneID
     /// The time of the node's last message.
-    package var lastHeard: Instant
+    package var lastMessageAt: Instant
     /// The time since which the node has responded without a gap of `downAfter`.
     package var upSince: Instant
     /// Creates the health record of a node.
-    package init(node: NodeID, zone: ZoneID, lastHeard: Instant, upSince: Instant) {
+    package init(node: NodeID, zone: ZoneID, lastMessageAt: Instant, upSince: Instant) {
       self.node = node
       self.zone = zone
-      self.lastHeard = lastHeard
+      self.lastMessageAt = lastMessageAt
       self.upSince = upSince
     }
   }
@@ -403,7 +403,7 @@ private struct View {
   }
   func isUp(_ node: NodeID) -> Bool {
     guard let at = index(of: node) else { return false }
-    return now.nanoseconds(since: nodes[at].lastHeard) < settings.downAfter
+    return now.nanoseconds(since: nodes[at].lastMessageAt) < settings.downAfter
   }
   func isBack(_ node: NodeID) -> Bool {
     guard isUp(node), let at = index(of: node) else { return false }
@@ -415,7 +415,7 @@ private struct View {
   func isLost(_ zone: ZoneID) -> Bool {
     let inside = nodes.filter { $0.zone == zone }
     let outside = nodes.filter { $0.zone != zone }
-    return inside.allSatisfy { now.nanoseconds(since: $0.lastHeard) >= settings.zoneLostAfter } && !inside.isEmpty
+    return inside.allSatisfy { now.nanoseconds(since: $0.lastMessageAt) >= settings.zoneLostAfter } && !inside.isEmpty
       && outside.count { isUp($0.node) } * 2 > outside.count
   }
   func upMembers(of group: RepairPlanner.GroupHealth) -> MemberSet {

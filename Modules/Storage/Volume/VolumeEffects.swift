@@ -77,7 +77,7 @@ public enum VolumeEvent: Sendable, Hashable {
   /// The writer's VDL or the reader's applied VDL, if it advanced in this step.
   package var vdl: LSN?
   /// Whether a commit that was refused with `.wouldBlock` may be tried again.
-  package var hasRoom = false
+  package var hasSpace = false
   /// Whether the instance has learned in this step that it is fenced.
   package var isFenced = false
   /// The time at which the state machine needs a `tick`, if the next regular one would be too late.
@@ -96,7 +96,7 @@ public enum VolumeEvent: Sendable, Hashable {
     failedWaiters.removeAll(keepingCapacity: true)
     reads.removeAll(keepingCapacity: true)
     vdl = nil
-    hasRoom = false
+    hasSpace = false
     isFenced = false
     timer = nil
     events.removeAll(keepingCapacity: true)
@@ -104,7 +104,7 @@ public enum VolumeEvent: Sendable, Hashable {
   }
   /// Whether there are no effects.
   @usableFromInline package var isEmpty: Bool {
-    sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasRoom
+    sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasSpace
       && !isFenced && timer == nil && events.isEmpty && notices.isEmpty
   }
 }

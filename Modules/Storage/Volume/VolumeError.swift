@@ -16,7 +16,7 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
     case readPointTooOld
     /// The volume is applying back-pressure, and nothing was applied.
     ///
-    /// Retry after `VolumeEffects.hasRoom` is set.
+    /// Retry after `VolumeEffects.hasSpace` is set.
     case wouldBlock
     /// The volume is not open yet, or has been closed.
     case closed

@@ -17,7 +17,7 @@ extension VolumeWriter {
   /// - Returns: The LSN of the consistency point. If the mini-transaction only discards pages of unmapped extents, it
   ///   needs no record, and the result is the last LSN issued.
   /// - Throws: `.wouldBlock`, in which case nothing was applied and the caller can retry after a step has set
-  ///   `VolumeEffects.hasRoom`; `.tooLarge`; `.unavailable` if the volume is full; `.fenced`; `.closed`; or
+  ///   `VolumeEffects.hasSpace`; `.tooLarge`; `.unavailable` if the volume is full; `.fenced`; `.closed`; or
   ///   `.invalidArgument` for an empty mini-transaction, a different page size, a page index that is too high, or a
   ///   page of the catalog (object 0).
   @usableFromInline package mutating func commit(
@@ -61,7 +61,7 @@ extension VolumeWriter {
   // MARK: Planning, which `unplan` can undo
 
   /// Throws what `commit` would throw now, such as `.wouldBlock`; applies nothing.
-  @usableFromInline package mutating func checkRoom(for mtr: borrowing MiniTransaction) throws(VolumeError) {
+  @usableFromInline package mutating func checkSpace(for mtr: borrowing MiniTransaction) throws(VolumeError) {
     _ = try admit(mtr, gap: 0)
     unplan()
   }

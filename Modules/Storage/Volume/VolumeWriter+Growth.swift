@@ -182,7 +182,7 @@ extension VolumeWriter {
     notifyReaders([groups[0].configuration, proposal], into: &e)
     if isBlocked {
       isBlocked = false
-      e.hasRoom = true
+      e.hasSpace = true
     }
   }
 }

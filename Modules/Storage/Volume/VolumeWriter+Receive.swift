@@ -110,7 +110,7 @@ extension VolumeWriter {
     if e.durable.count > woken { hold.noteWoken(e.durable.count - woken, now: now) }
     if isBlocked {
       isBlocked = false
-      e.hasRoom = true
+      e.hasSpace = true
     }
     updateMinReadPoint()
     issueWaitingReads(now: now, into: &e)

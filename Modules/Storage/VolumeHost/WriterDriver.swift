@@ -123,7 +123,7 @@ final class WriterDriver: MessageReceiver, LocalCacheFile.Owner {
 
   /// Throws what `tryCommit` would throw now, and applies nothing.
   func checkLimits(for transaction: borrowing MiniTransaction) throws(VolumeError) {
-    try writer.withLock { writer throws(VolumeError) in try writer.checkRoom(for: transaction) }
+    try writer.withLock { writer throws(VolumeError) in try writer.checkSpace(for: transaction) }
   }
   /// Returns true if `lsn` is already durable, and otherwise registers the waiter with the state machine.
   func beginWait(_ lsn: LSN, _ id: WaiterID) throws(VolumeError) -> Bool {
@@ -247,7 +247,7 @@ final class WriterDriver: MessageReceiver, LocalCacheFile.Owner {
       ticker.resume()
       local.file?.end()
     }
-    if effects.hasRoom { backPressure.wakeAll() }
+    if effects.hasSpace { backPressure.wakeAll() }
     if !effects.events.isEmpty, let handler = eventHandler.current {
       for event in effects.events { handler(event) }
     }

@@ -17,7 +17,8 @@ struct EventTextTests {
     let now = Instant.zero.advanced(byMilliseconds: 1_000_000)
     let nodes = StorageFleet.topology(for: AuroraPolicy(), spares: 3).map { place in
       RepairPlanner.NodeHealth(
-        node: place.node, zone: place.zone, lastHeard: silent.contains(place.node.value) ? .zero : now, upSince: .zero)
+        node: place.node, zone: place.zone, lastMessageAt: silent.contains(place.node.value) ? .zero : now,
+        upSince: .zero)
     }
     let group = RepairPlanner.GroupHealth(configuration: try configuration())
     return try #require(RepairPlanner(policy: AuroraPolicy()).plan(groups: [group], nodes: nodes, now: now).first)

@@ -40,7 +40,7 @@ import Testing
       let (first, second) = (try await machines.writingHost(), try await machines.host("two"))
       try await second.cluster.insert(1)
       try await eventually("the second host can take over") {
-        first.state.withLock { $0.detector.heard(now: SystemClock.now) }.count(where: \.reachesQuorum) == 2
+        first.state.withLock { $0.detector.recentStates(now: SystemClock.now) }.count(where: \.reachesQuorum) == 2
       }
       await first.stop()
       #expect(machines.assignment == WriterAssignment(term: 2, host: "two", predecessor: "one"))

@@ -25,7 +25,7 @@ private struct UnsuitableEngine: ComputeEngine {
       let second = try await ClusterHost.start(configuration, options)
       machines.atEnd { await second.stop() }
       try await eventually("the second host reports a tier after all valid ones") {
-        first.state.withLock { $0.detector.heard(now: SystemClock.now) }.contains {
+        first.state.withLock { $0.detector.recentStates(now: SystemClock.now) }.contains {
           $0.reachesQuorum && $0.tier > PromotionTier.range.upperBound
         }
       }

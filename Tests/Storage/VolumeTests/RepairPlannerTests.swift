@@ -19,7 +19,7 @@ struct RepairPlannerTests {
       let isDown = down.contains(n)
       return RepairPlanner.NodeHealth(
         node: NodeID(UInt32(n)), zone: ZoneID(UInt8(n / perZone)),
-        lastHeard: Instant(nanoseconds: now.nanoseconds - (isDown ? silence * Self.second : 0)),
+        lastMessageAt: Instant(nanoseconds: now.nanoseconds - (isDown ? silence * Self.second : 0)),
         upSince: Instant(nanoseconds: now.nanoseconds - upFor * Self.second))
     }
   }

@@ -120,7 +120,7 @@ final class TestVolume {
     failed += effects.failedWaiters
     for read in effects.reads { completed[read.id] = read.result }
     events += effects.events
-    if effects.hasRoom { roomCount += 1 }
+    if effects.hasSpace { roomCount += 1 }
     effects.removeAll()
   }
   func commit(_ mtr: MiniTransaction) throws(VolumeError) -> LSN {

@@ -154,7 +154,7 @@ private struct Control {
     for name in ["d", "b", "a", "c"] { roll.hear(state(name, first), now: .zero) }
     roll.noteEnd(of: "b")
     for name in ["a", "c"] { roll.forget(name) }
-    #expect(roll.heard(now: at(1199)).map(\.name) == ["a", "d"])
+    #expect(roll.recentStates(now: at(1199)).map(\.name) == ["a", "d"])
     #expect(roll.hearsWriter(now: at(1199)) && !roll.hearsWriter(now: at(1200)))
     #expect(roll.silence(of: "b", now: at(100)) == nil)
   }

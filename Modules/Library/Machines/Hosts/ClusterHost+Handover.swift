@@ -110,8 +110,9 @@ extension ClusterHost {
   /// tier.
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
-      state.withLock { $0.detector.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(
-        \.name))
+      state.withLock { $0.detector.recentStates(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }
+        .map(
+          \.name))
     guard let target else {
       return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
         .filter { $0.report.writerObstacle == nil }

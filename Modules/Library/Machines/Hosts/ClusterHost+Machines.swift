@@ -18,7 +18,7 @@ extension ClusterHost {
   /// A replaced writer may still report its old role, so `isWriter` also requires that the writer assignment names the
   /// instance's host.
   package var otherInstances: [(name: String, isWriter: Bool)] {
-    let reachable = state.withLock { $0.detector.heard(now: SystemClock.now) }.map(\.name)
+    let reachable = state.withLock { $0.detector.recentStates(now: SystemClock.now) }.map(\.name)
     let others = watch.hosts.map(\.report).filter { $0.state.name != name && reachable.contains($0.state.name) }
     return others.flatMap { report in
       report.instances.filter(\.isAvailable).map {

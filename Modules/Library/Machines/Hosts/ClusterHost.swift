@@ -316,7 +316,7 @@ public final class ClusterHost: Sendable {
       awaitedEvidence = lease.awaitsEvidence
       link.rpc.broadcast(.hostReport, json: report.json, except: link.machinePeers)
       // Nothing else wakes the role driver when these values change, so compare them with the previous ones.
-      let reachable: Int = state.withLock { $0.detector.heard(now: now).count }
+      let reachable: Int = state.withLock { $0.detector.recentStates(now: now).count }
       let inputs = [
         report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(reachable),
         cluster.openedVolume?.vdl.value ?? 0,

@@ -70,7 +70,9 @@ public final class FailoverController: Sendable {
       let (isProposing, hosts) = state.withLock { state in
         watch.feed(&state.failoverPolicy.roll, now: now)
         state.proposal = state.failoverPolicy.decide(now: now)
-        return (state.proposal != nil, state.failoverPolicy.roll.heard(now: now).filter(\.isCandidate).map(\.name))
+        return (
+          state.proposal != nil, state.failoverPolicy.roll.recentStates(now: now).filter(\.isCandidate).map(\.name)
+        )
       }
       if isProposing { proposed.raise() }
       if now >= nextReport {

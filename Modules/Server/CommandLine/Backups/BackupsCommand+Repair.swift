@@ -83,7 +83,7 @@ extension BackupsCommand {
     let progress = ByteProgress("written")
     while !done.wait(milliseconds: 1000) {
       // If the cluster stops, the operation reports that.
-      _ = try? ControlClient(directory: directory).ask(ControlRequest(.status), within: ControlClient.patience) {
+      _ = try? ControlClient(directory: directory).ask(ControlRequest(.status), within: ControlClient.timeoutSeconds) {
         if case .status(let status) = $0, let bytes = status.backup?.fullCopyBytes { progress.show(bytes) }
       }
     }

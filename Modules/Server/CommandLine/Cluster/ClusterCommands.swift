@@ -26,7 +26,7 @@ struct StatusCommand: ParsableCommand {
   func run() throws {
     let client = try ControlClient(directory: directory)
     repeat {
-      try client.ask(ControlRequest(.status), within: 2 * ControlClient.patience) { reply in
+      try client.ask(ControlRequest(.status), within: 2 * ControlClient.timeoutSeconds) { reply in
         guard case .status(let status) = reply else { return }
         if json {
           print(JSONText.encode(status, .escapingSlashes))
@@ -222,7 +222,7 @@ struct DownCommand: ParsableCommand {
       guard error.reason == .killed else { throw error }
       return try cleanUp()
     }
-    try client.ask(ControlRequest(.stop), within: ControlClient.patience)
+    try client.ask(ControlRequest(.stop), within: ControlClient.timeoutSeconds)
     try awaitEnd(client)
     print("the cluster in \(directory) was stopped")
     if ControlClient.isManaged(directory) {
@@ -237,7 +237,7 @@ struct DownCommand: ParsableCommand {
     var busyAt = ContinuousClock.now
     while !client.waitForEnd(seconds: 5) {
       let observer = try? ControlClient(directory: directory, duringStart: true)
-      let progress = try? observer?.ask(ControlRequest("stop-progress"), within: ControlClient.patience)
+      let progress = try? observer?.ask(ControlRequest("stop-progress"), within: ControlClient.timeoutSeconds)
       if let progress, !progress.isEmpty {
         printToStderr("stopping: \(printable(progress))")
         if progress.contains("to shut down") { busyAt = .now }

@@ -34,7 +34,7 @@ struct CostCommand: ParsableCommand {
     }
     if ControlClient.isRunning(directory) {
       do throws(ControlError) {
-        try ControlClient(directory: directory).ask(ControlRequest(.saveUsage), within: ControlClient.patience)
+        try ControlClient(directory: directory).ask(ControlRequest(.saveUsage), within: ControlClient.timeoutSeconds)
       } catch { printToStderr("warning: the usage of the last minute may be missing: \(error)") }
     }
     let period = period ?? String(utc(SystemClock.wallClock).prefix(7))
