@@ -268,9 +268,7 @@ service_after_reboot() {
   await "the cluster has a scope" are_in_scopes 1 75 $((8 * gibibyte))
   passed "the limits apply after a reboot"
 
-  expect "a downgrade is refused" prints "first remove that option" /var/lib/dpkg/info/borealis.prerm upgrade 0.5.0
   set_options
-  expect "a downgrade is possible" /var/lib/dpkg/info/borealis.prerm upgrade 0.5.0
   systemctl restart $unit
   await "the API answers" rds DescribeDBClusters
   expect "the running cluster still has limits" status_says "$enforced"

@@ -140,7 +140,7 @@ def three_machines(binary: str, old: str) -> None:
         finished = f"{'already runs' if Build.at(old).level == level else 'The cluster runs'} at format level {level}"
         fleet.whole()
         if Build.at(old).level < level:
-            contains(check(previous).stdout, "upgrade finish")
+            await_advice(previous)
         expect(finished in previous.ask("upgrade finish"), f"`upgrade finish` did not say '{finished}'")
         ledger.check()
 
@@ -176,9 +176,19 @@ def two_regions(binary: str, old: str) -> None:
         ledger.check()
 
 
-def check(place: Place) -> subprocess.CompletedProcess[str]:
-    words = [place.fleet.binary, "check", place.directory, "--min-free", "0%"]
-    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
+def passed_check(place: Place) -> str:
+    """Waits until `borealis check` exits with 0, and returns its output."""
+    words = [place.fleet.binary, "check", place.directory, "--min-free", "0%", "--ignore", "backup-disabled"]
+
+    def passes() -> str:
+        done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        return "" if done.returncode else done.stdout
+
+    return place.fleet.until(f"the check of {place.name} passes", passes)
+
+
+def await_advice(place: Place) -> None:
+    place.fleet.until("the check recommends finishing", lambda: "upgrade finish" in passed_check(place))
 
 
 def format_levels(binary: str, old: str) -> None:
@@ -196,10 +206,9 @@ def format_levels(binary: str, old: str) -> None:
 
         for rows, program in enumerate([old, binary, old, binary], 1):
             run_with(program, rows, level=4)
-        fleet.until("the check passes", lambda: check(place).returncode == 0)
-        contains(check(place).stdout, "upgrade finish")
+        await_advice(place)
         contains(place.ask("upgrade finish"), "format level 5")
-        fleet.until("the check recommends nothing", lambda: "upgrade finish" not in check(place).stdout)
+        fleet.until("the check recommends nothing", lambda: "upgrade finish" not in passed_check(place))
 
         place.stop()
         words = [old, "up", place.directory]

@@ -100,8 +100,14 @@ def attempt(machine: Machine, command: str, *options: str) -> subprocess.Complet
     return subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT, check=False)
 
 
-def check(fleet: InstalledFleet) -> subprocess.CompletedProcess[str]:
-    return attempt(fleet.leader(), "check", "--min-free", "1GB", "--timeout", "60s")
+def passed_check(fleet: InstalledFleet) -> str:
+    """Waits until `borealis check` exits with 0, and returns its output."""
+
+    def passes() -> str:
+        done = attempt(fleet.leader(), "check", "--min-free", "1GB", "--timeout", "60s")
+        return "" if done.returncode else done.stdout
+
+    return wait_until("the check passes", passes, 1)
 
 
 def levels(fleet: InstalledFleet, *clusters: str) -> set[int]:
@@ -163,13 +169,12 @@ def upgrade_and_finish(fleet: InstalledFleet, new: Path) -> None:
     with ledgers(fleet.login("mixed"), fleet.login("unfinished")) as running:
         replace_all(fleet, new, running)
         equal(levels(fleet, *CLUSTERS), {4})
-        passed = wait_until("the check passes", lambda: (done := check(fleet)).returncode == 0 and done, 1)
-        contains(passed.stdout, "upgrade finish")
+        wait_until("the check recommends finishing", lambda: "upgrade finish" in passed_check(fleet), 1)
 
         finished = attempt(fleet.leader(), "upgrade finish")
         contains(finished.stdout + finished.stderr, "have format level 5")
         wait_until("all storage nodes have level 5", lambda: levels(fleet, *CLUSTERS) == {5})
-        wait_until("the check recommends nothing", lambda: "upgrade finish" not in check(fleet).stdout, 1)
+        wait_until("the check recommends nothing", lambda: "upgrade finish" not in passed_check(fleet), 1)
         lose_leader(fleet, running)
         fleet.create("later")
         equal(levels(fleet, *CLUSTERS, "later"), {5})
