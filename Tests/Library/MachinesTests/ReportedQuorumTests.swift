@@ -15,9 +15,9 @@ struct ReportedQuorumTests {
     func isReached(_ groups: [UInt32: GroupConfiguration?], upTo epoch: UInt32 = 2) throws -> Bool {
       var reports: [NodeID: MachineState.Running] = [:]
       for (node, group) in groups {
-        let field = group.map { #","firstGroup":"\#(Data($0.encoded()).base64EncodedString())""# } ?? ""
-        let text = #"{"promisedEpoch":2\#(field)}"#
-        reports[NodeID(node)] = try JSONDecoder().decode(MachineState.Running.self, from: Data(text.utf8))
+        reports[NodeID(node)] = MachineState.Running(
+          promisedEpoch: 2, isFull: false, pageBytes: 0, damageFound: 0, damageRepaired: 0, segments: [],
+          firstGroup: group.map { Data($0.encoded()) })
       }
       return ReportedQuorum(reports: reports, topology: topology, policy: policy).isReached(upTo: epoch)
     }
