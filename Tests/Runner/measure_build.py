@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 from history import read, write
 
-SAMPLE_SECONDS = 0.25
+SAMPLE_SECONDS = 0.5
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 

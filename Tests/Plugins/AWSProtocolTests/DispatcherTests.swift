@@ -73,7 +73,7 @@
         let first = request["parameters"].list?.first ?? .null
         return ["records": [[first["value"], ["stringValue": request["sql"]], ["doubleValue": .double(.nan)]]]]
       }
-      let expected = #"{"records":[[{"blobValue":"AP8="},{"stringValue":"SELECT\u000a\"😀\""},{"doubleValue":"NaN"}]]}"#
+      let expected = #"{"records":[[{"blobValue":"AP8="},{"stringValue":"SELECT\n\"😀\""},{"doubleValue":"NaN"}]]}"#
       #expect(try await respond(to: "statement", with: operation).text == expected)
     }
 
