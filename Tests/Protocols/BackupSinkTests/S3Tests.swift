@@ -191,7 +191,8 @@
 
     private static func list(_ keys: [String], _ more: String = "") -> String {
       let entries = keys.map { "<Contents><Key>\($0)</Key><Size>1</Size></Contents>" }.joined()
-      return "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"x\"><KeyCount/>\(more)\(entries)</ListBucketResult>"
+      let root = #"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#
+      return "<?xml version=\"1.0\"?>\n\(root)<KeyCount/>\(more)\(entries)</ListBucketResult>"
     }
 
     @Test func aMissingBucketIsCalledMissing() async throws {
