@@ -647,7 +647,8 @@ PARTS = [
 
     # Other distributions and architectures. The parts for Debian build the last commit, without uncommitted changes.
     Part("requirements", PRODUCT, 5, 600, "Tests/EndToEnd/Platforms/requirements.py"),
-    Part("headers", PLATFORM, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True, needs=("headers",)),
+    Part("headers", PLATFORM, 60, 1200, 'Tests/EndToEnd/Platforms/headers.py "$BUILD"', computes=True,
+         needs=("headers",)),
     Part("headers-all", PLATFORM, 500, 3600, 'Tests/EndToEnd/Platforms/headers.py "$BUILD" --all', computes=True,
          needs=("headers",)),
     Part("macos", PLATFORM, 30, 900, "Tests/EndToEnd/Platforms/macos.py", computes=True, needs=("zig",),

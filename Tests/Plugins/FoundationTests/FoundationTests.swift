@@ -48,7 +48,9 @@ import Testing
   @Test(arguments: ["", "2026", "2026-13-01", "2026-02-29", "2026-01-01 24:00", "2026-01-01 10:00:00 CET", "infinity"])
   func whatIsNoDateIsRefused(text: String) { #expect(Date(sqlValue: .text(text)) == nil) }
 
-  /// These texts are stored in databases. Foundation's own calendar gives other days before October 15, 1582.
+  /// These texts are stored in databases.
+  ///
+  /// Foundation's own calendar gives other days before October 15, 1582.
   @Test(
     arguments: [
       (0, "1970-01-01 00:00:00.000000Z"), (-0.5, "1969-12-31 23:59:59.500000Z"),

@@ -3,7 +3,9 @@ import Testing
 
 @testable import BorealisLaboratory
 
-/// How `borealis-lab sim` reads its arguments. The parts named `sim-…` run the simulators.
+/// How `borealis-lab sim` reads its arguments.
+///
+/// The parts named `sim-…` run the simulators.
 @Suite struct SimulateCommandTests {
   private func refusal(_ line: String) -> String? {
     do { _ = try SimulateCommand.parse(line.split(separator: " ").map(String.init)) } catch {
