@@ -642,6 +642,7 @@ PARTS = [
          needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mixed-releases", LONG, 900, 3600, upgrade("mixed.py"), needs=("etcd",)),
     Part("rolling-upgrade", LONG, 700, 3600, upgrade("commands.py"), needs=("etcd",)),
+    Part("upgrade-single-service", LONG, 700, 3600, upgrade("single_service.py"), needs=("aws",)),
     Part("rolling-service", LONG, 800, 3600, upgrade("rolling_service.py"),
          needs=("aws", "etcd"), needs_root=True),
 
