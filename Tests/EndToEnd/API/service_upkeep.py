@@ -154,4 +154,5 @@ def old_transaction(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    run_scenarios(moves, levels, old_transaction, setup=Fleet)
+    # `levels` edits the catalog, which a key would encrypt.
+    run_scenarios(moves, levels, old_transaction, setup=lambda binary: Fleet(binary, has_key=False))
