@@ -45,7 +45,8 @@ package struct EngineKind: Sendable {
     EngineKind(
       name: name, title: title, dialect: .mysql, defaultPort: 3306,
       copyParameters: ["event_scheduler": "OFF", "skip_replica_start": "ON"], logName: "redo and binary logs",
-      shellSetup: "SET SESSION sql_mode = @@GLOBAL.sql_mode", rdsName: "aurora-mysql", auditParameters: audit)
+      shellSetup: "SET SESSION sql_mode = COALESCE(@borealis_login_mode, @@GLOBAL.sql_mode)",
+      rdsName: "aurora-mysql", auditParameters: audit)
   }
 
   /// Removes `skip_replica_start=OFF`, with which a MySQL copy continues the replication of its original.

@@ -64,7 +64,7 @@ package enum ControlValue: Codable, Sendable, Hashable {
     case .null: self = .null
     case .integer(let value): self = .integer(value)
     case .real(let value): self = .real(value)
-    case .text(let value): self = .text(value)
+    case .text(let value), .decimal(let value): self = .text(value)
     case .blob(let value): self = .blob(value)
     }
   }

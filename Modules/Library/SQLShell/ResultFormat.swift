@@ -96,7 +96,7 @@ struct ResultWriter {
       var hasNumbers = false
       for row in held {
         switch row[column] {
-        case .integer, .real: hasNumbers = true
+        case .integer, .real, .decimal: hasNumbers = true
         case .text, .blob: return false
         case .null: continue
         }
@@ -149,7 +149,7 @@ struct ResultWriter {
     // JSON has neither NaN nor infinity. NaN becomes null, and infinity becomes 1e999, which parsers read as infinity.
     case .real(let value) where value.isNaN: "null"
     case .real(let value): value.isInfinite ? (value < 0 ? "-1e999" : "1e999") : "\(value)"
-    case .text(let value): JSONText.encode(value)
+    case .text(let value), .decimal(let value): JSONText.encode(value)
     case .blob: JSONText.encode("\(value)")
     }
   }

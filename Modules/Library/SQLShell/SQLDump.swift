@@ -146,7 +146,7 @@ struct SQLDump {
     case .null: "NULL"
     case .integer(let value): "\(value)"
     case .real(let value): real(value)
-    case .text(let value): text(Array(value.utf8))
+    case .text(let value), .decimal(let value): text(Array(value.utf8))
     case .blob(let value): hexadecimal(value)
     }
   }

@@ -64,7 +64,8 @@ public protocol SQLConnection: AnyObject, Sendable {
   ///
   /// `body` runs on the connection's thread. The call returns when the transaction is durable. If the task is
   /// cancelled, the next statement or the commit throws. If `body` commits a part of its work itself, as DDL does in
-  /// MySQL, that part remains, and every later `SQLError` has `isOutcomeUnknown`.
+  /// MySQL, that part remains, and every later `SQLError` has `isOutcomeUnknown`. The statements after a `COMMIT` or a
+  /// `ROLLBACK` of `body` form a new transaction, which is rolled back too if `body` throws.
   func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T
@@ -103,8 +104,8 @@ public protocol SQLRowSource: AnyObject, Sendable {
 
 /// The rows of a statement as an asynchronous sequence; each iteration runs the statement again.
 ///
-/// A statement that changes rows has finished before its first row is delivered, so it takes effect even if the
-/// iteration ends early. A query is cancelled in that case, which undoes what its functions have written.
+/// A statement that changes rows, or that names a function which can, has finished before its first row is delivered.
+/// It therefore takes effect even if the iteration ends early. Any other query is cancelled in that case.
 public struct SQLRows: AsyncSequence, Sendable {
   /// A row.
   public typealias Element = SQLRow

@@ -7,11 +7,26 @@ extension SQLRow {
   package var encodedBytes: Int {
     values.reduce(4) { sum, value in
       switch value {
-      case .text(let text): sum + 5 + text.utf8.count
+      case .text(let text), .decimal(let text): sum + 5 + text.utf8.count
       case .blob(let bytes): sum + 5 + bytes.count
       case .null, .integer, .real: sum + 9
       }
     }
+  }
+}
+
+// A decimal is encoded as text, and a message lists the positions of its decimals where release 0.6 ignores them.
+extension [SQLValue] {
+  package var decimalPositions: [SQLValue] {
+    indices.compactMap { if case .decimal = self[$0] { .integer(Int64($0)) } else { nil } }
+  }
+  /// Returns decoded values with decimals in place of the texts at `positions`.
+  package func withDecimals(at positions: [SQLValue]) -> [SQLValue] {
+    var values: [SQLValue] = self
+    for index in positions.compactMap({ Int(sqlValue: $0) }) where indices.contains(index) {
+      if case .text(let text) = self[index] { values[index] = .decimal(text) }
+    }
+    return values
   }
 }
 
@@ -35,7 +50,7 @@ extension [UInt8] {
       case .real(let number):
         append(2)
         appendInteger(number.bitPattern)
-      case .text(let text):
+      case .text(let text), .decimal(let text):
         append(3)
         append(counted: text.utf8)
       case .blob(let bytes):

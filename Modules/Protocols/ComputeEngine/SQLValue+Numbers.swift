@@ -1,9 +1,13 @@
 // Conversions for Swift types that have no direct equivalent in the engines.
 
 extension SQLValue {
-  /// The parts before and after the point, if this is TEXT in the form in which servers return `numeric` values.
+  /// The parts before and after the point, if this is a decimal, or TEXT in the form of a server's `numeric`.
   package var decimalParts: (whole: Substring, fraction: Substring)? {
-    guard case .text(let text) = self else { return nil }
+    let text: String
+    switch self {
+    case .text(let value), .decimal(let value): text = value
+    case .null, .integer, .real, .blob: return nil
+    }
     let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
     let (digits, fraction) = (parts[0].dropFirst(text.hasPrefix("-") ? 1 : 0), parts.count == 2 ? parts[1] : "0")
     func isNumber(_ part: Substring) -> Bool { !part.isEmpty && part.utf8.allSatisfy { (48...57).contains($0) } }

@@ -12,6 +12,10 @@ public enum SQLValue: Hashable, Sendable {
   case text(String)
   /// A sequence of bytes.
   case blob([UInt8])
+  /// An exact number in plain decimal notation, such as `-19.99`.
+  ///
+  /// Only parameters have this case. A server returns its decimal columns as TEXT.
+  case decimal(String)
 }
 
 extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, ExpressibleByStringLiteral,
@@ -33,7 +37,7 @@ extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, Expr
     case .null: "NULL"
     case .integer(let value): "\(value)"
     case .real(let value): "\(value)"
-    case .text(let value): value
+    case .text(let value), .decimal(let value): value
     case .blob(let bytes):
       "x'" + bytes.hexDigits + "'"
     }
@@ -94,7 +98,7 @@ extension Double: SQLConvertible {
     switch sqlValue {
     case .real(let value): self = value
     case .integer(let value): self = Double(value)
-    case .text(let text):
+    case .text(let text), .decimal(let text):
       guard sqlValue.decimalParts != nil, let value = Double(text), value.isFinite else { return nil }
       self = value
     case .null, .blob: return nil

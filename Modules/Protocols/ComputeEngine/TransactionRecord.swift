@@ -34,6 +34,8 @@ package struct TransactionRecord: Sendable {
   /// The maximum size of a record; a larger transaction runs directly on the writer, under the write lock.
   package static let bytesMax = 4 << 20
   private static let version: UInt8 = 1
+  /// The text of a step that does nothing, and whose parameters are the positions of the next step's decimals.
+  private static let decimalsStep: String = "-- decimals"
 
   private var steps: [UInt8] = []
 
@@ -45,13 +47,18 @@ package struct TransactionRecord: Sendable {
   /// If `outcome` is nil, the writer replays the statement without comparing its result.
   package mutating func add(_ sql: String, _ parameters: [SQLValue], isQuery: Bool, _ outcome: Outcome?) -> Bool {
     let before = steps.count
+    let decimals: [SQLValue] = parameters.decimalPositions
+    if !decimals.isEmpty { append(Self.decimalsStep, decimals, isQuery: false, nil) }
+    append(sql, parameters, isQuery: isQuery, outcome)
+    guard steps.count > Self.bytesMax else { return true }
+    steps.removeLast(steps.count - before)
+    return false
+  }
+  private mutating func append(_ sql: String, _ parameters: [SQLValue], isQuery: Bool, _ outcome: Outcome?) {
     steps.append(isQuery ? 1 : 0)
     steps.append(counted: sql.utf8)
     steps.append(values: parameters)
     steps.append(counted: outcome?.encoded ?? [])
-    guard steps.count > Self.bytesMax else { return true }
-    steps.removeLast(steps.count - before)
-    return false
   }
   /// Encodes the record as the parameter of `statement`; if `commits` is false, the writer compares and rolls back.
   ///
@@ -81,7 +88,8 @@ package struct TransactionRecord: Sendable {
       ticket = CommitTicket(client: Int64(bitPattern: try reader.u64()), attempt: Int64(bitPattern: try reader.u64()))
       while reader.remaining > 0 {
         let (isQuery, sql) = (try reader.u8() == 1, String(decoding: try reader.counted(), as: UTF8.self))
-        steps.append((isQuery, sql, try reader.values(), Array(try reader.counted())))
+        let decimals: [SQLValue] = steps.last?.sql == decimalsStep ? steps.removeLast().parameters : []
+        steps.append((isQuery, sql, try reader.values().withDecimals(at: decimals), Array(try reader.counted())))
       }
     }
 

@@ -144,7 +144,9 @@ public final class SQLiteConnection: Sendable {
     } produce: { session, sink throws(SQLiteError) in
       session.counters.caller = caller
       defer { session.counters.caller = nil }
-      guard try session.isReadOnly(sql) else { return sink.rows = try session.query(sql, parameters: parameters) }
+      guard try session.isReadOnly(sql), StatementWords.onlyReads(sql, .sqlite) else {
+        return sink.rows = try session.query(sql, parameters: parameters)
+      }
       try session.forEachRow(sql, parameters: parameters) { row in
         sink.rows.append(row)
         return sink.handOverBatch()

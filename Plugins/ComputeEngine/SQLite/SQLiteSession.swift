@@ -50,6 +50,8 @@ public final class SQLiteSession {
   private var commitsBeforeBody: Int?
   /// Whether the body of `transaction` has committed something itself, so that no later error can undo all its work.
   private var hasBodyCommitted: Bool { commitsBeforeBody.map { commits > $0 } ?? false }
+  /// Whether SQLite's count of changed rows is that of the last statement, and not that of an earlier one.
+  private var hasChangedRows = false
   /// Whether `rollBack` is running its statements, which a cancellation does not prevent.
   private var isUndoing = false
   /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
@@ -114,8 +116,9 @@ public final class SQLiteSession {
   /// `execute` with the parameters in an array.
   @discardableResult
   public func execute(_ sql: String, parameters: [SQLValue]) throws(SQLiteError) -> Int {
+    hasChangedRows = false
     try run(sql, parameters) { _ in true }
-    return Int(counters.inheritedChanges ?? sqlite3_changes64(handle))
+    return hasChangedRows ? Int(sqlite3_changes64(handle)) : 0
   }
   /// Runs statements without caching their prepared forms.
   func executeOnce(_ sql: String) throws(SQLiteError) { try run(sql, [], isKept: false) { _ in true } }
@@ -266,8 +269,17 @@ public final class SQLiteSession {
   private func run(
     _ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool
   ) throws(SQLiteError) {
+    let parameters: [SQLValue] = try statement.convertingDecimals(parameters)
+    if isInBody, statement.keyword == "savepoint" || !statement.isReadOnly,
+      !["begin", "vacuum", "pragma"].contains(statement.keyword)
+    {
+      try continueBody()
+    }
     counters.begin(statement, on: handle)
-    defer { counters.end(on: handle) }
+    defer {
+      counters.end(on: handle)
+      hasChangedRows = statement.changesRows
+    }
     guard let models else { return try runScanning(statement, parameters, body) }
     try models.run(statement, body) { [self] body throws(SQLiteError) in try runScanning(statement, parameters, body) }
   }
@@ -316,8 +328,8 @@ public final class SQLiteSession {
     let refusal = failure ?? (ended == SQLITE_OK ? nil : error(ended, statement.sql))
     let hasSubmitted: Bool = scope?.hasSubmitted == true
     if hasSubmitted { commits += 1 }
-    // If the transaction has ended without an error, this statement was an explicit COMMIT or ROLLBACK.
-    if isRolledBack, refusal == nil { isBegun = false }
+    // Without an error, only an explicit statement such as COMMIT or BEGIN ends or begins a transaction.
+    if isInBody, refusal == nil { isBegun = !isAutocommit }
     // Wait even after a failure, because an error can reveal data that is not durable yet.
     if isAutocommit || !isInBody { try settle(statement.sql) }
     if refusal == nil { boundNewJournals() }
@@ -408,6 +420,7 @@ public final class SQLiteSession {
   public func transaction<T>(_ kind: TransactionKind = .write, _ body: () throws -> T) throws -> T {
     noteCommitByHandle()
     if isRolledBack { throw rolledBack("BEGIN") }
+    if kind == .write { try continueBody() }
     let (wasReading, outerCommits) = (isReading, commitsBeforeBody)
     (isReading, commitsBeforeBody) = (wasReading || kind == .read, outerCommits ?? commits)
     defer { (isReading, commitsBeforeBody) = (wasReading, outerCommits) }
@@ -421,8 +434,8 @@ public final class SQLiteSession {
     }
   }
   private func outermost<T>(_ kind: TransactionKind, _ body: () throws -> T) throws -> T {
-    isInBody = true
-    defer { isInBody = false }
+    let wasInBody: Bool = exchange(&isInBody, with: true)
+    defer { isInBody = wasInBody }
     switch kind {
     case .read: try execute("BEGIN")
     case .write: try execute("BEGIN IMMEDIATE")
@@ -446,6 +459,11 @@ public final class SQLiteSession {
       throw error
     }
     return result
+  }
+  /// Begins another transaction if the body has ended its own, so that the body's later writes can be rolled back.
+  private func continueBody() throws(SQLiteError) {
+    noteCommitByHandle()
+    if isInBody, !isReading, !isBegun, isAutocommit { try execute("BEGIN IMMEDIATE") }
   }
   /// Prevents `isRolledBack` from mistaking a commit through the raw `handle` for a rollback.
   private func noteCommitByHandle() {

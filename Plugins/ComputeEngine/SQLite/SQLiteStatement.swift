@@ -80,13 +80,23 @@ final class SQLiteStatement {
         case .null: sqlite3_bind_null(handle, n)
         case .integer(let value): sqlite3_bind_int64(handle, n, value)
         case .real(let value): sqlite3_bind_double(handle, n, value)
-        case .text(let value): borealis_sqlite_bind_text(handle, n, value, Int32(clamping: value.utf8.count))
+        case .text(let value), .decimal(let value):
+          borealis_sqlite_bind_text(handle, n, value, Int32(clamping: value.utf8.count))
         case .blob(let value): borealis_sqlite_bind_blob(handle, n, value, Int32(clamping: value.count))
         }
       guard code == SQLITE_OK else { return code }
     }
     return SQLITE_OK
   }
+  /// For each supplied value, how the statement uses it.
+  private(set) lazy var decimalUses: [DecimalUse] = {
+    // SQLite has several notations for parameters, so it is asked to replace them with recognizable numbers.
+    _ = bind((0..<parameterCount).map { .integer(DecimalUse.firstMark + Int64($0)) })
+    defer { sqlite3_clear_bindings(handle) }
+    let text: UnsafeMutablePointer<CChar>? = sqlite3_expanded_sql(handle)
+    defer { sqlite3_free(text) }
+    return DecimalUse.uses(in: text.map { String(cString: $0) } ?? "", count: parameterCount)
+  }()
   /// Returns the value that `bind` gives to a parameter; `number` is SQLite's own index of the parameter, from 1.
   func value(ofParameter number: Int, in values: [SQLValue]) -> SQLValue? {
     places.indices.contains(number - 1) ? values[places[number - 1]] : nil
@@ -97,7 +107,14 @@ final class SQLiteStatement {
   /// which can have side effects.
   private(set) lazy var isPragma = keyword == "pragma"
   /// The first keyword in lowercase.
-  private(set) lazy var keyword: String = StatementKind.firstWord(of: sql)
+  private(set) lazy var keyword: String = {
+    let word: String = StatementKind.firstWord(of: sql)
+    // The text includes the empty statements that precede this one.
+    return word.isEmpty ? StatementWords(sql, .sqlite).statements.first?.first ?? "" : word
+  }()
+  /// Whether this is a statement whose rows `sqlite3_changes` counts.
+  private(set) lazy var changesRows: Bool =
+    !isReadOnly && ["insert", "replace", "update", "delete", "with"].contains(keyword)
   /// Returns whether running the statement now may commit, which is narrower than `mayCommit`.
   func mayCommitNow(isInTransaction: Bool) -> Bool {
     guard mayCommit, isReadOnly == isInTransaction else { return false }

@@ -24,7 +24,7 @@ extension Date: SQLConvertible {
     case .text(let text):
       guard let seconds = ISOTimestamp(text)?.interval else { return nil }
       self.init(timeIntervalSince1970: seconds)
-    case .null, .real, .blob: return nil
+    case .null, .real, .blob, .decimal: return nil
     }
   }
 }

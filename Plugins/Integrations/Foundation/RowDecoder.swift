@@ -6,8 +6,8 @@ extension SQLRow {
   ///
   /// An optional property is nil if its column is NULL or missing. Unless a name matches exactly, case is ignored. A
   /// property that is an array, a dictionary or a structure is decoded from JSON or from a PostgreSQL array. In JSON, a
-  /// `Date` is a timestamp in text form, or a number of seconds since 2001 as `JSONEncoder` writes it. A row with one
-  /// column can also be decoded as a single value.
+  /// `Date` is a timestamp in text form, because a number does not say from when it counts. A row with one column can
+  /// also be decoded as a single value.
   ///
   /// - Throws: `SQLError` with `.mismatch` if a column has the wrong type, or `.invalidArgument` if it is missing.
   public func decode<T: Decodable>(_ type: T.Type = T.self) throws -> T {
@@ -91,7 +91,12 @@ private struct Column: SingleValueDecodingContainer, Decoder {
     }
     let decoder = JSONDecoder()
     decoder.dateDecodingStrategy = .custom { (value: any Decoder) throws -> Date in
-      guard let text = try? String(from: value) else { return try Date(from: value) }
+      guard let text = try? String(from: value) else {
+        throw SQLError(
+          .mismatch,
+          "a Date must be a timestamp in text form, because a number can count from 1970 or from 2001; store it with "
+            + "the `dateEncodingStrategy` `.iso8601`, or decode a Double and convert that")
+      }
       guard let date = Date(sqlValue: .text(text)) else { throw SQLError(.mismatch, "'\(text)' is not a timestamp") }
       return date
     }

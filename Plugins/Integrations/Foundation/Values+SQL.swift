@@ -10,7 +10,7 @@ extension UUID: SQLConvertible {
     case .text(let text): self.init(uuidString: text)
     case .blob(let bytes) where bytes.count == 16:
       self = bytes.withUnsafeBytes { UUID(uuid: $0.loadUnaligned(as: uuid_t.self)) }
-    case .null, .integer, .real, .blob: return nil
+    case .null, .integer, .real, .blob, .decimal: return nil
     }
   }
 }
@@ -24,16 +24,18 @@ extension Data: SQLConvertible {
   }
 }
 extension Decimal: SQLConvertible {
-  /// The number as TEXT, which a server's `numeric` column stores exactly; with SQLite, only a TEXT column does.
-  public var sqlValue: SQLValue { .text(description) }
+  /// The exact number, which SQLite stores with more than 15 significant digits only in a TEXT column.
+  public var sqlValue: SQLValue { .decimal(description) }
   /// Creates a number of up to 38 significant digits from INTEGER, REAL or the TEXT of a `numeric`.
   public init?(sqlValue: SQLValue) {
     switch sqlValue {
     case .integer(let number): self.init(string: "\(number)")
     case .real(let number) where number.isFinite: self.init(string: "\(number)")
-    case .text("NaN"): self = .nan
-    case .text(let text) where sqlValue.decimalParts != nil: self.init(string: text)
-    case .null, .real, .text, .blob: return nil
+    case .text("NaN"), .decimal("NaN"): self = .nan
+    case .text(let text), .decimal(let text):
+      guard sqlValue.decimalParts != nil else { return nil }
+      self.init(string: text)
+    case .null, .real, .blob: return nil
     }
   }
 }

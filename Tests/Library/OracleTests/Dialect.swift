@@ -100,6 +100,7 @@ enum Dialect: Sendable {
     case .null: return "NULL"
     case .integer(let number): return "(\(number))"
     case .real(let number): return self == .postgresql ? "(\(number))::float8" : "(\(number)e0)"
+    case .decimal(let text): return self == .postgresql ? "(\(text))::numeric" : "(\(text))"
     case .text(let text):
       let escaped: String = isMySQL ? text.replacingOccurrences(of: "\\", with: "\\\\") : text
       return "'" + escaped.replacingOccurrences(of: "'", with: "''") + "'"

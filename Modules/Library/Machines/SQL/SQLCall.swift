@@ -54,6 +54,11 @@ struct SQLCall: Hashable, Sendable {
     bytes.append(texts: texts)
     bytes.append(values: values)
     bytes.append(counters: counters)
+    let decimals: [SQLValue] = values.decimalPositions
+    guard !decimals.isEmpty else { return bytes }
+    // An empty list takes the place of missing counters.
+    if counters == nil { bytes.append(values: []) }
+    bytes.append(values: decimals)
     return bytes
   }
 }
@@ -103,9 +108,13 @@ extension SQLCall {
   init?(_ bytes: [UInt8]) {
     let call = bytes.decoded { reader throws(DecodeError) -> SQLCall? in
       guard let step = Step(rawValue: try reader.u8()) else { return nil }
-      return SQLCall(
+      var call = SQLCall(
         step: step, session: try reader.u64(), number: try reader.u64(), texts: try reader.texts(),
         values: try reader.values(), counters: reader.counters())
+      if reader.remaining > 0, let decimals = try? reader.values() {
+        call.values = call.values.withDecimals(at: decimals)
+      }
+      return call
     }
     guard let call else { return nil }
     self = call

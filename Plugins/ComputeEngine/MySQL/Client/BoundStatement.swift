@@ -90,6 +90,11 @@
         guard number.isFinite else { throw SQLError(.invalidArgument, "MySQL cannot represent \(number)", sql: sql) }
         // Without an exponent, the literal would be a DECIMAL.
         bytes += "\(number)\("\(number)".contains("e") ? "" : "e0") ".utf8
+      case .decimal(let text):
+        guard value.decimalParts != nil else {
+          throw SQLError(.invalidArgument, "MySQL cannot represent '\(text)' as a DECIMAL", sql: sql)
+        }
+        bytes += "\(text) ".utf8
       case .text(let text):
         append(text.utf8, characterSet: "utf8mb4")
         if DatePlaces.isDate(text) { dates?.add(text, zoneAt: bytes.count - 3) }

@@ -28,7 +28,8 @@ enum ComparisonSQL {
       // Without an exponent, the literal would be a DECIMAL.
       case .real(let number): return "\(number)" + ("\(number)".contains("e") ? "" : "e0")
       case .blob(let bytes): return "_binary " + hexadecimal(bytes)
-      case .text(let text): return row[index + 1] == .integer(1) && isDecimal(text) ? text : string(text)
+      case .text(let text), .decimal(let text):
+        return row[index + 1] == .integer(1) && isDecimal(text) ? text : string(text)
       }
     }
   }

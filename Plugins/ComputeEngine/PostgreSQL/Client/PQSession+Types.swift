@@ -33,22 +33,27 @@ extension PQSession {
     // An invalid trial must not abort the caller's transaction. Any other error does, as that of the statement would.
     let hasSavepoint: Bool = isInTransaction
     if hasSavepoint { try command("SAVEPOINT borealis_types", for: sql) }
-    func attempt(_ types: [Oid]) throws(SQLError) -> [Oid]? {
-      do throws(SQLError) { return try describe(sql, types) } catch {
+    func attempt(_ types: [Oid]) throws(SQLError) -> Result<[Oid], SQLError> {
+      do throws(SQLError) { return .success(try describe(sql, types)) } catch {
         let isInvalid: Bool = types == untyped ? Self.typeErrors.contains(error.state ?? "") : error.code == .statement
         guard isInvalid else { throw error }
         if hasSavepoint { try command("ROLLBACK TO borealis_types", for: sql) }
-        return nil
+        return .failure(error)
       }
     }
-    let inferred: [Oid]? = try attempt(untyped)
+    let inferred: [Oid]? = if case .success(let found) = try attempt(untyped) { found } else { nil }
     let chosen: [Oid]
     if let known, known.inferred == inferred, known.shapes == shapes {
       chosen = known.types
     } else if let inferred, !zip(shapes, inferred).contains(where: { $0.isMisread(as: $1) }) {
       chosen = untyped
     } else {
-      chosen = try ParameterTypes(sql, values).choose(inferred: inferred, attempt)
+      do throws(SQLError) { chosen = try ParameterTypes(sql, values).choose(inferred: inferred, attempt) } catch {
+        if hasSavepoint, PQtransactionStatus(connection) == PQTRANS_INTRANS {
+          try command("RELEASE borealis_types", for: sql)
+        }
+        throw error
+      }
     }
     if hasSavepoint { try command("RELEASE borealis_types", for: sql) }
     if typeChoices.count == Self.typeChoicesMax { typeChoices = [:] }

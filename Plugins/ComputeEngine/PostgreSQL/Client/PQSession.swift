@@ -125,6 +125,9 @@ final class PQSession: ServerSession {
       throw SQLError(
         .invalidArgument, "a text value cannot contain a zero byte; use a blob", sql: sql, instance: instance)
     }
+    for case .decimal(let text) in parameters where text != "NaN" && SQLValue.decimal(text).decimalParts == nil {
+      throw SQLError(.invalidArgument, "'\(text)' is not a decimal number", sql: sql, instance: instance)
+    }
     let declared: [Oid] = try types(of: parameters, in: sql)
     let parameters = try convertingEarlyDates(parameters, as: declared, of: sql)
     let isWithinTransaction = isInTransaction

@@ -18,6 +18,7 @@ enum PQValues {
     static let oid: Oid = 26
     static let float4: Oid = 700
     static let float8: Oid = 701
+    static let bpchar: Oid = 1042
     static let numeric: Oid = 1700
     /// The types date, timestamp and timestamptz.
     static let dates: [Oid] = [1082, 1114, 1184]
@@ -64,7 +65,7 @@ enum PQValues {
         continue
       case .integer(let number): bytes += "\(number)".utf8
       case .real(let number): bytes += self.text(number).utf8
-      case .text(let text): bytes += text.utf8
+      case .text(let text), .decimal(let text): bytes += text.utf8
       case .blob(let blob): bytes += blob
       }
       places.append((start, bytes.count - start))

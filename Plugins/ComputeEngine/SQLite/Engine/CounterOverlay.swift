@@ -4,9 +4,7 @@ import CBorealisSQLite
 /// Makes `last_insert_rowid()`, `changes()` and `total_changes()` describe the caller of a pooled connection.
 final class CounterOverlay {
   /// The counters of the current pooled call; without them, the functions describe the connection.
-  var caller: CallerCounters? { didSet { inheritedChanges = nil } }
-  /// The caller's `changes()` if the last statement has not replaced it, and otherwise nil.
-  private(set) var inheritedChanges: Int64?
+  var caller: CallerCounters?
   private var running: SQLiteStatement?
   /// The connection's `total_changes()` when the running statement began.
   private var totalBefore: Int64 = 0
@@ -49,11 +47,8 @@ final class CounterOverlay {
   func end(on handle: OpaquePointer) {
     guard let statement = running.take(), let caller else { return }
     var values: SessionCounters = caller.values
-    inheritedChanges = values.changes ?? 0
     guard !statement.isReadOnly else { return }
-    if ["insert", "replace", "update", "delete", "with"].contains(statement.keyword) {
-      (inheritedChanges, values.changes) = (nil, sqlite3_changes64(handle))
-    }
+    if statement.changesRows { values.changes = sqlite3_changes64(handle) }
     guard !CommitTicket.isOwn(statement.sql) else { return }
     let rowID: Int64 = sqlite3_last_insert_rowid(handle)
     if rowID != 0 || values.lastRowID != nil { values.lastRowID = rowID }
