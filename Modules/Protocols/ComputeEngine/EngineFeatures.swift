@@ -1,3 +1,4 @@
+import BorealisCore
 import BorealisModelEndpoint
 
 /// The optional features that a cluster asks of its engine.
@@ -5,8 +6,16 @@ package struct EngineFeatures: Sendable {
   package var hasParallelQuery = false
   /// The models that SQL can call.
   package var models: [InferenceModel] = []
+  /// Measures the space for each copy of the volume without blocking, or is nil if the cluster cannot do that.
+  package var storageSpace: (@Sendable () -> (total: ByteCount, free: ByteCount))?
 
   package init() {}
+}
+
+/// An engine whose servers require TLS from clients on the network.
+package protocol EncryptingEngine: Sendable {
+  /// Whether the servers make an exception for loopback addresses, from which a relay connects for all its clients.
+  var exemptsLocalClients: Bool { get }
 }
 
 /// Counters of the data that Parallel Query has avoided transferring from the storage nodes.
