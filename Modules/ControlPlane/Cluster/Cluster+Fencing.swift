@@ -16,6 +16,29 @@ extension Cluster {
   /// Sets `isCutOff`; the caller must then post a cluster event, which makes the routers read the new value.
   package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff = isCutOff }
 
+  /// Keeps extending the writer's lease while shared storage confirms that no other machine has taken it over.
+  ///
+  /// Statements wait after 4 s without a confirmation, which is less than a takeover needs. After 10 s, the writer's
+  /// clients are disconnected, so that they can look for its successor.
+  func followOwnership() -> Task<Void, Never>? {
+    guard let confirmedAt = fleet.ownership.withLock({ $0 }) else { return nil }
+    return Task.detached { [weak self] in
+      repeat {
+        guard let self else { return }
+        let last: Instant = confirmedAt()
+        extendLease(until: last.advanced(byMilliseconds: 4000))
+        let isLost: Bool = SystemClock.now > last.advanced(byMilliseconds: 10_000)
+        guard isLost != isCutOff else { continue }
+        setCutOff(isLost)
+        if isLost {
+          post(.hostCutOff, "Ceph does not answer, so the writer refuses clients; check `ceph status` on this machine")
+        } else {
+          post(.hostReconnected, "Ceph answers again, and the writer accepts clients")
+        }
+      } while (try? await Task.sleep(for: .milliseconds(250))) != nil
+    }
+  }
+
   /// Whether a statement on an instance has to call `awaitLease` first.
   package nonisolated func isHeld(_ instance: InstanceIdentifier) -> Bool { directory.isHeld(instance) }
   /// Waits until a statement may start on an open connection to an instance.

@@ -68,6 +68,7 @@ public actor Cluster {
   nonisolated let checkAlarm = Alarm()
   nonisolated let measuringAlarm = Alarm()
   private var measuring: Task<Void, Never>?
+  private var leasing: Task<Void, Never>?
   var meter = UsageMeter()
   var readerScaling: ReaderScalingState
   var storageTier: Storage.Tier
@@ -267,7 +268,7 @@ public actor Cluster {
     // and marks the writer as failed, which starts a failover.
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
-    measuring = beginMeasuring()
+    (measuring, leasing) = (beginMeasuring(), followOwnership())
     let first = SystemClock.now.advanced(byMilliseconds: configuration.healthChecks.intervalMilliseconds)
     monitor = Task { [weak self, checkAlarm] in
       var (trimmedAt, next) = (SystemClock.now, first)
@@ -318,6 +319,7 @@ public actor Cluster {
     await proxy.withLock { $0.take() }?.stop()
     monitor?.cancel()
     measuring?.cancel()
+    leasing?.cancel()
     directory.close()
     // Cancel the start of a writer and of readers, so that the change in progress ends sooner. A change that is waiting
     // for storage can still take up to 30 seconds to end.

@@ -14,6 +14,17 @@ package final class StandbySetup: Sendable {
     (self.uri, self.slot, self.copiesAgain) = (uri, slot, copiesAgain)
   }
 
+  /// Overwrites the arguments of this process that contain `uri`, unless it is known to have no password.
+  ///
+  /// Every user of the machine can read those arguments.
+  package static func hidePassword(in uri: String) {
+    guard (try? StandbySource(uri, slot: nil, isFromUser: false))?.hasInlinePassword != false else { return }
+    for (index, text) in CommandLine.arguments.enumerated() where text.hasSuffix(uri) {
+      guard let argument: UnsafeMutablePointer<CChar> = CommandLine.unsafeArgv[index] else { continue }
+      argument.update(repeating: CChar(UInt8(ascii: "*")), count: strlen(argument))
+    }
+  }
+
   /// Records the source in a cluster's file, after checking it if a copy is due.
   package func apply(to file: inout ClusterFile, in directory: String) throws {
     guard file.standbyOf != nil || uri != nil && file.isBegun == true else {
@@ -27,10 +38,6 @@ package final class StandbySetup: Sendable {
     let source: StandbySource = try source(of: file, in: directory)
     file.standbyOf = ClusterFile.Standby(connection: source.text, slot: source.slot)
     try file.checkStandby()
-    if source.hasInlinePassword {
-      LineWriter.errors.add(
-        "warning: other users can see the source's password in the process list; it is saved, so omit it next time")
-    }
     guard file.isBegun == true || copiesAgain else { return prepared.withLock { $0 = StandbyMode(source) } }
     LineWriter.output.add("Checking the source \(source.title).")
     let survey: SourceSurvey.Outcome = try SourceSurvey.run(source)

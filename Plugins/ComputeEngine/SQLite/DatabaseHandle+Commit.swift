@@ -107,7 +107,7 @@ extension DatabaseHandle {
       stamp = nil
     }
     let (isLarge, isShorter) = (staging.isLarge, attributes.size < layout.size)
-    layout = attributes.layout
+    (layout, hasCommitted) = (attributes.layout, true)
     staging.removeAll()
     file.committed(DatabaseFile.Version(lsn: lsn, changed: lsn, layout: layout, stamp: stamp), lowest: lowest)
     let isSweepDue = stamp.map {

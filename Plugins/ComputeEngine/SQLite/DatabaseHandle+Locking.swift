@@ -131,7 +131,7 @@ extension DatabaseHandle {
   }
   /// Discards staged changes and releases the write lock, while keeping the same committed version visible.
   private func endTransaction() {
-    isPrepared = false
+    (isPrepared, hasCommitted) = (false, false)
     staging.removeAll()
     guard holdsWriteLock, let file else { return }
     writing = .no

@@ -108,6 +108,8 @@ final class DatabaseHandle: @unchecked Sendable {
   var writing = Writing.no
   /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
   var isPrepared = false
+  /// Whether a commit has succeeded since the write lock was taken, which only exclusive locking mode keeps afterward.
+  var hasCommitted: Bool = false
   /// Whether SQLite's page cache may differ from the database, so that all locks must be refused.
   ///
   /// The cache may hold pages of a failed commit, or pages from which Parallel Query has removed rows or columns.
@@ -252,6 +254,13 @@ final class DatabaseHandle: @unchecked Sendable {
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws {
     guard holdsWriteLock || isTentative else {
       throw VolumeError(.invalidArgument, operation: "write", detail: "SQLite wrote without holding a RESERVED lock")
+    }
+    // In exclusive mode, SQLite increments the change counter only once, so other connections would miss this commit.
+    guard !hasCommitted else {
+      throw VolumeError(
+        .invalidArgument, operation: "write",
+        detail: "a database on a volume cannot use the exclusive locking mode of the local file to which it is "
+          + "attached; open it as the main database, or run PRAGMA locking_mode = NORMAL")
     }
     var done = 0
     while done < bytes.count {

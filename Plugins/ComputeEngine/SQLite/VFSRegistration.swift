@@ -71,6 +71,11 @@ final class VFSRegistration: @unchecked Sendable {
     // file is refused, because this VFS could store it only on the volume or in a temporary file, where the crash
     // recovery of those databases would not find it.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
+    // A database that is attached to a local file can inherit WAL mode, whose commits would never reach the volume.
+    if flags & SQLITE_OPEN_WAL != 0 {
+      borealis_sqlite_log(SQLITE_CANTOPEN, "a database on a volume cannot use WAL mode; open it as the main database")
+      return SQLITE_CANTOPEN
+    }
     // SQLite's own temporary files cannot be encrypted, so a process that must encrypt temporary data stores sorts and
     // temporary tables in a `JournalFile`, which encrypts what it writes to disk.
     let isProtected = (flags & SQLITE_OPEN_MAIN_DB == 0 || name == nil) && ProcessKeys.protectsTemporaryFiles

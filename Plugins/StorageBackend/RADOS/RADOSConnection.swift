@@ -103,14 +103,16 @@
       return try ask(command, json: JSONText.encode(whole))
     }
     private func ask(_ command: String, json: String) throws(RADOSFailure) -> [String: Any] {
+      let data: Data = try answer(to: command, json: json)
+      return (try? JSONSerialization.jsonObject(with: data)) as? [String: Any] ?? [:]
+    }
+    private func answer(to command: String, json: String) throws(RADOSFailure) -> Data {
       var (answer, remark): (UnsafeMutablePointer<CChar>?, UnsafeMutablePointer<CChar>?)
       var (answerLength, remarkLength) = (0, 0)
       defer { for buffer in [answer, remark] { rados_buffer_free(buffer) } }
       try check(
         borealis_rados_command(cluster, json, &answer, &answerLength, &remark, &remarkLength), "`ceph \(command)`")
-      guard let answer else { return [:] }
-      return (try? JSONSerialization.jsonObject(with: Data(bytes: answer, count: answerLength))) as? [String: Any]
-        ?? [:]
+      return answer.map { Data(bytes: $0, count: answerLength) } ?? Data()
     }
 
     // MARK: Fencing
@@ -134,6 +136,11 @@
       }
       try fetchLatestMap()
       fencedClients.withLock { _ = $0.insert(address) }
+    }
+    /// Asks the monitors whether the client at `address` is on the blocklist.
+    func isOnBlocklist(_ address: String) throws(RADOSFailure) -> Bool {
+      let list: Data = try answer(to: "osd blocklist ls", json: JSONText.encode(["prefix": "osd blocklist ls"]))
+      return String(decoding: list, as: UTF8.self).split(whereSeparator: \.isWhitespace).contains(address[...])
     }
     func hasFenced(_ address: String) -> Bool { fencedClients.withLock { $0.contains(address) } }
     func fetchLatestMap() throws(RADOSFailure) {

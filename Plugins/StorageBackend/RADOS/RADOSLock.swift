@@ -18,7 +18,9 @@
     /// The librados handle of the watch, or nil while there is none.
     private let watch = Guarded<UInt64?>(nil)
     private let ending = ThreadSignal()
-    private let watchThread = Guarded<WorkerThread?>(nil)
+    private let threads: Guarded<[WorkerThread]?> = Guarded(nil)
+    /// The latest time at which this connection is known to have had the lock, and its address in Ceph.
+    private let confirmed: Guarded<(at: Instant, address: String?)> = Guarded((SystemClock.now, nil))
 
     /// The name of the lock, which also serves as the cookie by which Ceph distinguishes one client's acquisitions.
     private static let name = "borealis"
@@ -59,16 +61,25 @@
         objects.connection.locks.withLock { _ = $0.remove(key) }
         throw refusal(holder)
       }
-      watchThread.withLock { $0 = WorkerThread("ceph lock") { [self] in maintainWatch() } }
+      confirm()
+      threads.withLock {
+        $0 = [
+          WorkerThread("ceph lock") { [self] in maintainWatch() },
+          WorkerThread("ceph monitors") { [self] in confirmThroughMonitors() },
+        ]
+      }
     }
+
+    /// The latest time at which Ceph has confirmed that nobody has taken the lock over.
+    var confirmedAt: Instant { confirmed.withLock { $0.at } }
 
     /// Releases the lock synchronously.
     ///
     /// If that fails, the next owner takes it over as from a dead process.
     func release() {
-      guard let thread = watchThread.withLock({ $0.take() }) else { return }
+      guard let running = threads.withLock({ $0.take() }) else { return }
       ending.raise()
-      thread.join()
+      for thread in running { thread.join() }
       endWatch()
       rados_unlock(objects.context, object, Self.name, Self.name)
       objects.connection.locks.withLock { _ = $0.remove(objects.place(of: object)) }
@@ -143,7 +154,7 @@
     private func beginWatch() throws(RADOSFailure) {
       var number: UInt64 = 0
       let answer: rados_watchcb2_t = { argument, call, watch, _, _, _ in
-        // The unretained pointer stays valid: `watchThread` retains the lock until `release` ends that thread, and
+        // The unretained pointer stays valid: `threads` retain the lock until `release` ends them, and
         // `release` then waits for all callbacks to finish.
         guard let lock = argument.map({ Unmanaged<RADOSLock>.fromOpaque($0).takeUnretainedValue() }) else { return }
         let words = RADOSLock.holderDescription
@@ -162,12 +173,32 @@
     /// Renews the watch whenever Ceph drops it, which happens after 30 s without a heartbeat.
     private func maintainWatch() {
       while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isFenced {
+        confirm()
         if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {
           continue
         }
         endWatch()
         // A failure is retried in a second. A takeover in the meantime is safe, because it blocklists this process.
         try? beginWatch()
+      }
+    }
+
+    // MARK: Confirming
+
+    /// Reads the lock, which fails after a takeover, and waits while the lock's OSDs are down.
+    private func confirm() {
+      let start: Instant = SystemClock.now
+      guard let holder: Holder = try? findHolder() else { return }
+      confirmed.withLock { $0 = (max($0.at, start), holder.address) }
+    }
+    /// Confirms the lock while its OSDs do not answer, because a takeover begins with an entry in the blocklist.
+    private func confirmThroughMonitors() {
+      while !ending.wait(milliseconds: Self.roundMilliseconds / 2), !objects.connection.isFenced {
+        let (start, last): (Instant, (at: Instant, address: String?)) = (SystemClock.now, confirmed.withLock { $0 })
+        guard start > last.at.advanced(byMilliseconds: 3 * Self.roundMilliseconds / 2), let address = last.address,
+          (try? objects.connection.isOnBlocklist(address)) == false
+        else { continue }
+        confirmed.withLock { $0.at = max($0.at, start) }
       }
     }
   }

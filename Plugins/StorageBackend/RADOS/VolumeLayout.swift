@@ -37,12 +37,33 @@
       }
     }
 
+    /// Refuses a pool with redundancy that can acknowledge a write which the loss of one disk would destroy.
+    static func checkMinimum(of pool: String, on connection: RADOSConnection) throws(StorageBackendError) {
+      func ask(_ command: String, _ arguments: [String: String]) throws(StorageBackendError) -> [String: Any] {
+        try opening { () throws(RADOSFailure) in try connection.ask(command, arguments) }
+      }
+      _ = try RADOSObjects(connection, pool: pool)
+      let facts: [String: Any] = try ask("osd pool get", ["pool": pool, "var": "all"])
+      // The number of disks that a write needs in order to be readable.
+      var needed: Int = 1
+      if let profile = facts["erasure_code_profile"] as? String {
+        needed = (try ask("osd erasure-code-profile get", ["name": profile])["k"] as? String).flatMap { Int($0) } ?? 1
+      }
+      guard let size = (facts["size"] as? NSNumber)?.intValue, size > needed,
+        let minimum = (facts["min_size"] as? NSNumber)?.intValue, minimum <= needed
+      else { return }
+      throw .refusal(
+        "with min_size \(minimum), the pool '\(pool)' can acknowledge a commit that is lost with a single disk",
+        "run `ceph osd pool set \(pool) min_size \(needed + 1)`")
+    }
+
     /// Refuses a new volume if Ceph would replicate each of its several copies again, or if the loss of one disk could
     /// damage all of those copies.
     static func check(
       _ policy: any ReplicationPolicy, zonePools: [String], on connection: RADOSConnection
     ) throws(StorageBackendError) {
       let (options, copies) = (connection.options, policy.copies)
+      for pool in [options.pool] + (copies == 1 ? zonePools : []) { try checkMinimum(of: pool, on: connection) }
       let ways =
         "use the policy 'single' and let Ceph replicate the data, or give each of the \(policy.zones) zones "
         + "a pool of size 1 on separate disks (zonePools, --zone-pools)"

@@ -8,7 +8,8 @@
 #   cluster.sh stop DIR           kills its processes, and removes DIR
 #   cluster.sh run COMMAND...     runs a command beside a new one, with CEPH_TEST_DIRECTORY naming its DIR
 #
-# Pools: `borealis` (three copies), `coded` (erasure-coded, 2+1), and `zone-a`, `zone-b`, `zone-c` (one copy, on OSD 0, 1
+# Pools: `borealis` (three copies), `coded` (erasure-coded, 2+1), `thin` and `thin-coded` (too low a min_size),
+# and `zone-a`, `zone-b`, `zone-c` (one copy, on OSD 0, 1
 # and 2). The user `borealis` may do what Documentation/Operating/Ceph.md asks for, and no more.
 set -euo pipefail
 command -v ceph-osd >/dev/null || { echo "Ceph is not installed: run 'make setup-ceph'" >&2; exit 1; }
@@ -62,7 +63,7 @@ END
 
 make_keys() {
   local grants="" pool n
-  for pool in borealis coded zone-a zone-b zone-c; do grants+="${grants:+, }allow rwx pool=$pool"; done
+  for pool in borealis coded thin thin-coded zone-a zone-b zone-c; do grants+="${grants:+, }allow rwx pool=$pool"; done
   key() { ceph-authtool "$dir/keyring" --gen-key -n "$@"; }
   ceph-authtool --create-keyring "$dir/keyring"
   key mon. --cap mon 'allow *'
@@ -80,6 +81,11 @@ make_pools() {
     echo "osd erasure-code-profile set small k=2 m=1 crush-failure-domain=osd"
     echo "osd pool create coded 2 2 erasure small"
     echo "osd pool set coded allow_ec_overwrites true"
+    echo "osd pool set coded min_size 3"
+    echo "osd pool create thin 1 1 replicated --size 2"
+    echo "osd pool set thin min_size 1"
+    echo "osd pool create thin-coded 1 1 erasure small"
+    echo "osd pool set thin-coded allow_ec_overwrites true"
     for n in 0 1 2; do
       echo "osd crush rm-device-class osd.$n"
       echo "osd crush set-device-class zone-${zones[n]} osd.$n"
@@ -87,7 +93,7 @@ make_pools() {
       echo "osd pool create zone-${zones[n]} 2 2 replicated zone-${zones[n]} --size 1"
     done
   } | admin ceph
-  for pool in borealis coded zone-a zone-b zone-c; do admin rados -p $pool ls; done
+  for pool in borealis coded thin thin-coded zone-a zone-b zone-c; do admin rados -p $pool ls; done
 }
 
 start() {

@@ -258,6 +258,27 @@ def stopped():
     return f"{len(before)} objects are unchanged after the stopped holder has gone on"
 
 
+def cut_off():
+    host = Host("cut-off").up("--storage", "rados:borealis/cut-off")
+    host.sql(TABLE + "; SELECT * FROM t")
+    client, monitor = Client(host), int(open(f"{ceph}/mon.a.pid").read())
+    check(client.done("SELECT 1 WHERE 0"), "the client cannot connect")
+    signal_osds(signal.SIGSTOP, 0, 1, 2)
+    try:
+        time.sleep(12)
+        check(client.done("SELECT * FROM t"), "a read fails although the monitors confirm the lock")
+        os.kill(monitor, signal.SIGSTOP)
+        time.sleep(5)
+        check(not client.done("SELECT * FROM t"), "a machine that is cut off answers from its cache")
+    finally:
+        os.kill(monitor, signal.SIGCONT)
+        signal_osds(signal.SIGCONT, 0, 1, 2)
+    until("the writer accepts clients", lambda: "Ceph answers again" in host.said())
+    host.sql("INSERT INTO t VALUES (1, '')")
+    host.down()
+    return "a machine that Ceph does not answer serves no reads"
+
+
 def postgresql():
     def secrets(host):
         folder = f"{host.directory}/postgresql/demo/secrets"
@@ -350,7 +371,7 @@ def silence():
 
 
 try:
-    names = sys.argv[2:] or ["refusals", "stored", "stopped", "kills", "postgresql", "majority"]
+    names = sys.argv[2:] or ["refusals", "stored", "stopped", "cut_off", "kills", "postgresql", "majority"]
     for name in names:
         begin = time.monotonic()
         result = globals()[name]()

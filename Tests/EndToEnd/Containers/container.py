@@ -43,8 +43,12 @@ def start(*options: str, image: str = IMAGE) -> None:
     print(f"The container was healthy after {time.monotonic() - began:.0f} s.")
 
 
+def access() -> str:
+    return run("podman", "exec", NAME, "borealis-container", "connect")
+
+
 def exports() -> dict[str, str]:
-    return dict(re.findall(r"export (\w+)=(\S+)", run("podman", "exec", NAME, "borealis-container", "connect")))
+    return dict(re.findall(r"export (\w+)=(\S+)", access()))
 
 
 def client() -> Any:
@@ -55,7 +59,7 @@ def client() -> Any:
 
 
 def printed_login() -> Login:
-    uri = urlsplit(re.findall(r"Database: (\S+)", log())[0])
+    uri = urlsplit(re.findall(r"Database: (\S+)", access())[0])
     return Login(
         f"aurora-{uri.scheme}", uri.hostname, uri.port, uri.username, unquote(uri.password or ""), uri.path[1:]
     )

@@ -11,7 +11,7 @@ import time
 import urllib.request
 from dataclasses import replace
 
-from container import API, COMMAND, NAME, cleanup, client, is_healthy, log, printed_login, start, state
+from container import API, COMMAND, NAME, access, cleanup, client, is_healthy, log, printed_login, start, state
 from sandbox import IMAGE, ROOT, attempt, enter, run, work
 from support.checks import equal, expect
 from support.login import MYSQL, PASSWORD, POSTGRESQL, USER, Login
@@ -25,7 +25,8 @@ def first_run(_: None) -> None:
     start()
     login = printed_login()
     login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1)")
-    code = re.findall(rf"{API}/console\S*#code=(\S+)", log())[0]
+    code = re.findall(rf"{API}/console\S*#code=(\S+)", access())[0]
+    expect(login.password not in log() and "#code=" not in log(), "the log has a secret")
     with urllib.request.urlopen(f"{API}/console/api/login", json.dumps({"code": code}).encode()) as response:
         expect(json.load(response)["token"], "the console has returned no session")
     began = time.monotonic()
@@ -35,7 +36,6 @@ def first_run(_: None) -> None:
     expect("all clusters have stopped" in log(), log())
     run("podman", "rm", NAME)
     start()
-    expect("Database:" not in log(), "a later start has printed the password")
     login.sql("INSERT INTO t VALUES (2)")
     run("podman", "kill", NAME)
     wait_until("the container has exited", lambda: not state()["Running"])

@@ -134,7 +134,9 @@ def refusals(space: Workspace) -> None:
         space.tool("key", "create", "trial.key")
         inline = address.replace("replicator", "replicator:" + urllib.parse.quote(PASSWORD, safe=""))
         space.up("trial", *standby.creation(inline, *SINGLE, "--key", f"file:{space.path}/trial.key"))
-        contains(space.log("trial"), "process list")
+        process = (space.path / "trial/up.pid").read_text().split()[0]
+        arguments = Path(f"/proc/{process}/cmdline").read_text()
+        expect("--standby-of" in arguments and "replicator:" not in arguments, arguments)
         standby.kill()
         space.up("trial")
         standby.follows(source.login)

@@ -39,6 +39,25 @@ struct IsolationTests {
       #expect(try b.query("SELECT v FROM t") == ["\(v)"])
     }
   }
+  @Test("under a local main database in exclusive mode, a commit fails or is seen", arguments: ["DELETE", "WAL"])
+  func inheritedModes(journal: String) throws {
+    let one = try Instance()
+    defer { one.fleet.stop() }
+    let reader = try one.raw()
+    try reader.execute("CREATE TABLE t (v); INSERT INTO t VALUES (0)")
+    let local = try SQLiteSession(localFile: ":memory:")
+    try local.execute("ATTACH '\(one.vfs.uri("/test.db"))' AS volume")
+    _ = sqlite3_exec(local.handle, "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = \(journal)", nil, nil, nil)
+    var stored = 0
+    for v in 1...4 {
+      if sqlite3_exec(local.handle, "UPDATE t SET v = \(v)", nil, nil, nil) == SQLITE_OK { stored = v }
+      #expect(try reader.query("SELECT v FROM t") == ["\(stored)"])
+    }
+    guard journal != "WAL" else { return }
+    _ = sqlite3_exec(local.handle, "PRAGMA locking_mode = NORMAL; SELECT * FROM t", nil, nil, nil)
+    try local.execute("UPDATE t SET v = 5")
+    #expect(try reader.query("SELECT v FROM t") == ["5"])
+  }
   @Test("a transaction sees two databases at one moment, or is told to begin anew")
   func twoDatabases() throws {
     let one = try Instance()

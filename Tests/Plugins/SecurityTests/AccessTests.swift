@@ -138,6 +138,19 @@ import Testing
     #expect(trail.problem?.contains("the disk is full") == true)
   }
 
+  @Test func aJumpOfTheClockExpiresNothing() async throws {
+    // The clock showed the time of the record when the cluster last ran.
+    try await add("kept", daysAgo: 100)
+    let before = SystemClock.wallClock - Duration.days(100).nanoseconds
+    var time = ExpiryTime(in: trail.folder, wallClock: before)
+    _ = time.read(wallClock: before, elapsed: .zero)
+    let shipping = Task { [trail] in await trail.keepShipping() }
+    // A cancelled task still runs one round.
+    shipping.cancel()
+    await shipping.value
+    #expect(try await texts() == ["kept"])
+  }
+
   @Test func expiredRecordsAreDeletedWithoutBreakingTheChain() async throws {
     for days in [100, 91, 89] { try await add("\(days)", daysAgo: days) }
     try await trail.removeExpired()

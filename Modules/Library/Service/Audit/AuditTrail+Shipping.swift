@@ -189,11 +189,21 @@ extension AuditTrail {
     for object in expired { try await sink.delete(object.name) }
   }
 
+  /// Stores new records until the task is cancelled, and lets them expire by an `ExpiryTime` in the trail's folder.
+  func keepShipping() async {
+    let start: ContinuousClock.Instant = .now
+    let time: Guarded<ExpiryTime> = await onThread { [folder] in
+      Guarded(ExpiryTime(in: folder, wallClock: SystemClock.wallClock))
+    }
+    await keepShipping {
+      await onThread { time.withLock { $0.read(wallClock: SystemClock.wallClock, elapsed: .now - start) } }
+    }
+  }
   /// Stores new records every five seconds, until the task is cancelled.
   ///
-  /// Records expire by `retentionTime`, and are all kept while it returns nil.
-  package func keepShipping(retentionTime: @Sendable () -> UInt64? = { SystemClock.wallClock }) async {
-    var nextMaintenance = Instant.zero
+  /// Records expire by `retentionTime`, which is read every ten minutes, and are all kept while it returns nil.
+  package func keepShipping(retentionTime: @Sendable () async -> UInt64?) async {
+    var (nextMaintenance, nextReading, now): (Instant, Instant, UInt64?) = (.zero, .zero, nil)
     repeat {
       do {
         try await ship()
@@ -201,12 +211,15 @@ extension AuditTrail {
       } catch {
         state.withLock { $0.shippingProblem = "audit records are not in the backup destination yet: \(error)" }
       }
+      if SystemClock.now >= nextReading {
+        (now, nextReading) = (await retentionTime(), SystemClock.now.advanced(byMilliseconds: 600_000))
+      }
       guard SystemClock.now >= nextMaintenance else { continue }
       let isDone = (try? await maintainKey(rewraps: false)) != nil
       nextMaintenance = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
       // An error is ignored, because a destination may forbid deletion, and a failure only keeps expired records until
       // a later attempt.
-      if let now = retentionTime() { try? await removeExpired(now: now) }
+      if let now { try? await removeExpired(now: now) }
     } while (try? await Task.sleep(for: .seconds(5))) != nil
   }
 }

@@ -64,6 +64,7 @@ struct StandbyOptions: ParsableArguments {
   @Flag(help: "Replace the database of a standby cluster with a new copy of its source. The backup is kept.")
   var copyAgain: Bool = false
 
+  func validate() { if let standbyOf { StandbySetup.hidePassword(in: standbyOf) } }
   /// Gives the options for a new standby cluster their defaults.
   func complete(_ first: inout FirstStartOptions, in directory: String) throws {
     guard standbyOf != nil, try ClusterFile.load(from: directory) == nil else { return }

@@ -64,9 +64,7 @@ def start(server: Server, password: str) -> None:
     repeat("relay the published ports", 0.5, relays.update)
     if server.wait_until(has_started):
         print("Borealis is ready.")
-        if is_new:
-            print_links()
-        print("For the password, the access key and a new link, run `borealis-container connect` in the container.")
+        print("For the password, the access key and a console link, run `borealis-container connect` in the container.")
         READY.touch()
 
 
@@ -109,14 +107,10 @@ def install_key(profile: dict[str, str]) -> None:
         write_private(rds.CREDENTIALS, text.getvalue())
 
 
-def print_links(prefix: str = "  ") -> None:
-    for cluster in api.describe("DBCluster", CLUSTER):
-        print(f"{prefix}Database: {clusters.uri(clusters.login(api, cluster), '127.0.0.1')}")
-    print(f"{prefix}Console:  {run('borealis', 'console', DIRECTORY, '--no-browser').strip()}")
-
-
 def print_access() -> None:
     """Prints a text that a shell can evaluate."""
-    print_links("# ")
+    for cluster in api.describe("DBCluster", CLUSTER):
+        print(f"# Database: {clusters.uri(clusters.login(api, cluster), '127.0.0.1')}")
+    print(f"# Console:  {run('borealis', 'console', DIRECTORY, '--no-browser').strip()}")
     for name, value in rds.client_environment(f"http://127.0.0.1:{API_PORT}").items():
         print(f"export {name}={shlex.quote(value)}")
