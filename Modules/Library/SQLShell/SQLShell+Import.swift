@@ -89,18 +89,28 @@ extension SQLShell {
   }
   /// Skips the lines before the first row for an existing table, and points out a header that is not skipped.
   private func skip(_ skipped: Int, _ reader: inout CSVReader, before columns: [String], _ path: String) throws {
-    func headerLine() throws -> Int? {
+    let expected: [String] = columns.map { $0.lowercased() }
+    /// Returns the number of the next line if it has the column names, and refuses one that has them elsewhere.
+    func headerLine(isSkipped: Bool) throws -> Int? {
       var preview = try reader.preview()
       guard let next = try? preview.next() else { return nil }
       let names = next.fields.map { $0.trimmingCharacters(in: CharacterSet(charactersIn: " \"")).lowercased() }
-      return names == columns.map { $0.lowercased() } ? next.line : nil
+      let isHeader: Bool =
+        isSkipped ? names.allSatisfy { Double($0) == nil } : names.allSatisfy(expected.contains)
+      let misplaced: [String] = names.indices.filter { (expected.firstIndex(of: names[$0]) ?? $0) != $0 }
+        .map { names[$0] }
+      guard isHeader, names.count > 1, !misplaced.isEmpty else { return names == expected ? next.line : nil }
+      throw ShellError(
+        "line \(next.line) of \(path) has \(misplaced.joined(separator: ", ")) in another position than the table, "
+          + "whose columns are \(columns.joined(separator: ", ")); import the file into a new table, and copy its rows "
+          + "with INSERT … SELECT")
     }
     for index in 0..<skipped {
-      if index == skipped - 1, try headerLine() != nil { try noticeSpaces(&reader, path) }
+      if index < 10 || index == skipped - 1, try headerLine(isSkipped: true) != nil { try noticeSpaces(&reader, path) }
       guard let record = try reader.next() else { return }
       if record.fields.count == 1, columns.count > 1 { reader.forgetGuessedSeparator() }
     }
-    if let line = try headerLine() {
+    if let line = try headerLine(isSkipped: false) {
       note("line \(line) of \(path) has the column names but is imported as a row; --skip N skips N lines")
     }
   }

@@ -38,6 +38,9 @@ package final class StandbySetup: Sendable {
     let source: StandbySource = try source(of: file, in: directory)
     file.standbyOf = ClusterFile.Standby(connection: source.text, slot: source.slot)
     try file.checkStandby()
+    if !source.ignoredKeys.isEmpty {
+      LineWriter.errors.add("note: --standby-of ignores the parameters \(source.ignoredKeys.joined(separator: ", "))")
+    }
     guard file.isBegun == true || copiesAgain else { return prepared.withLock { $0 = StandbyMode(source) } }
     LineWriter.output.add("Checking the source \(source.title).")
     let survey: SourceSurvey.Outcome = try SourceSurvey.run(source)

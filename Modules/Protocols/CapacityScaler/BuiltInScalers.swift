@@ -44,7 +44,8 @@ public enum BuiltInScalers {
       throw ScalerError(
         description:
           "'\(text)' is not an instance class; use one of \(InstanceClass.all.map(\.name).joined(separator: ", ")), "
-          + "a range such as 'serverless 0.5-16' or 'predictive 0.5-16', or a size such as '3 GiB, 2 processors'")
+          + "a range such as 'serverless 0.5-16' or 'predictive 0.5-16', or a size of at least 64 MiB, such as "
+          + "'3 GiB, 2 processors'")
     }
     let invalid = ScalerError(
       description: "'\(text)' is not a valid capacity range; use a form such as 'serverless 0.5-16', "

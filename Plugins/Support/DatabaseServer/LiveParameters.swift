@@ -19,9 +19,9 @@ package final class LiveParameters: Sendable {
   /// Throws `.refusedParameter` if a user may not set a parameter to a value.
   package typealias Check = @Sendable (_ name: String, _ value: String) throws(ServerError) -> Void
 
-  /// Starts with `parameters`, or throws the first error of `check`.
+  /// Starts with `parameters`, or throws the errors of `check`.
   package init(_ parameters: [String: String], check: @escaping Check) throws(ServerError) {
-    for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try check(name, value) }
+    try ServerError.checkEach(parameters, check)
     state = Guarded((parameters, []))
     self.check = check
   }

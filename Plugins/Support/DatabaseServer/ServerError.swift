@@ -33,3 +33,21 @@ public struct ServerError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The subject and the detail, which take one line unless `detail` ends with the last lines of the server log.
   public var description: String { "\(subject): \(detail)" }
 }
+
+extension ServerError {
+  /// Checks every parameter, and throws one error that names all that are refused.
+  package static func checkEach(
+    _ parameters: [String: String], _ check: (_ name: String, _ value: String) throws(ServerError) -> Void
+  ) throws(ServerError) {
+    var refusals: [ServerError] = []
+    for (name, value) in parameters.sorted(by: { $0.key < $1.key }) {
+      do throws(ServerError) { try check(name, value) } catch {
+        guard error.code == .refusedParameter else { throw error }
+        refusals.append(error)
+      }
+    }
+    guard let first: ServerError = refusals.first else { return }
+    let details: [String] = [first.detail] + refusals.dropFirst().map(\.description)
+    throw ServerError(.refusedParameter, first.subject, details.joined(separator: ". Also "))
+  }
+}

@@ -147,10 +147,11 @@ def replication(move: Move) -> None:
 
 def refuse_source(move: Move) -> None:
     move.source.sql("""
-        CREATE TABLE keyless (n int); CREATE UNLOGGED TABLE cache (n int PRIMARY KEY); SELECT lo_create(77)""")
+        CREATE TABLE keyless (n int); CREATE UNLOGGED TABLE cache (n int PRIMARY KEY); SELECT lo_create(77);
+        CREATE TABLE late (n int PRIMARY KEY DEFERRABLE)""")
     reasons = ("public.keyless has no replica identity", "public.cache is unlogged", "large objects")
-    move.refused(*reasons, step=PREPARATION[0])
-    move.source.sql("DROP TABLE keyless, cache; SELECT lo_unlink(77)")
+    move.refused(*reasons, "its key is deferrable", step=PREPARATION[0])
+    move.source.sql("DROP TABLE keyless, late, cache; SELECT lo_unlink(77)")
     move.superuser.sql("ALTER ROLE master NOBYPASSRLS; CREATE TABLE foreign_rows (n int PRIMARY KEY)")
     reasons = ("hides rows of the table public.private_notes", "cannot read and update public.foreign_rows")
     move.refused(*reasons, step=PREPARATION[0])

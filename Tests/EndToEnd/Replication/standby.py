@@ -133,7 +133,9 @@ def refusals(space: Workspace) -> None:
         source.sql("CREATE DATABASE sorted TEMPLATE template0 LOCALE 'en_US.UTF-8'")
         space.tool("key", "create", "trial.key")
         inline = address.replace("replicator", "replicator:" + urllib.parse.quote(PASSWORD, safe=""))
+        inline += ("&" if "?" in inline else "?") + "connect_timeout=10&application_name=trial"
         space.up("trial", *standby.creation(inline, *SINGLE, "--key", f"file:{space.path}/trial.key"))
+        contains(space.log("trial"), "ignores the parameters application_name, connect_timeout")
         process = (space.path / "trial/up.pid").read_text().split()[0]
         arguments = Path(f"/proc/{process}/cmdline").read_text()
         expect("--standby-of" in arguments and "replicator:" not in arguments, arguments)

@@ -111,6 +111,14 @@ import Testing
     let (_, _, session) = try run("CREATE TABLE t (id, name);\n.import --skip 2 FOLDER/i.csv t", files: files)
     #expect(try session.query("SELECT * FROM t").map(\.values) == [[.text("1,5"), .text("a")]])
   }
+  @Test(arguments: [("--skip 1", "name,id,city"), ("", "name,id,city"), ("--skip 1", "Name,number,town")])
+  func aHeaderThatContradictsTheTableIsRefused(options: String, header: String) throws {
+    let (output, isFine, session) = try run(
+      "CREATE TABLE e (id, name, city);\n.import \(options) FOLDER/i.csv e",
+      files: ["i.csv": Data("\(header)\nAnna,1,Lund\n".utf8)])
+    #expect(!isFine && output.errors.contains("in another position"), "\(output.errors)")
+    #expect(try session.query("SELECT * FROM e").isEmpty)
+  }
   @Test func whatIsNoDatabaseReplacesNone() throws {
     for (data, words) in [(Data(), "is empty"), (Data(Self.csv.utf8), ".import")] {
       let (output, isFine, _) = try run(

@@ -138,17 +138,16 @@ import Testing
     #expect(trail.problem?.contains("the disk is full") == true)
   }
 
-  @Test func aJumpOfTheClockExpiresNothing() async throws {
-    // The clock showed the time of the record when the cluster last ran.
-    try await add("kept", daysAgo: 100)
-    let before = SystemClock.wallClock - Duration.days(100).nanoseconds
-    var time = ExpiryTime(in: trail.folder, wallClock: before)
-    _ = time.read(wallClock: before, elapsed: .zero)
+  @Test(arguments: [true, false]) func aJumpOfTheClockExpiresNothing(hasJumped: Bool) async throws {
+    try await add("old", daysAgo: 100)
+    let lastRun = SystemClock.wallClock - Duration.days(hasJumped ? 100 : 0).nanoseconds
+    var time = ExpiryTime(in: trail.folder, wallClock: lastRun)
+    _ = time.read(wallClock: lastRun, elapsed: .zero)
     let shipping = Task { [trail] in await trail.keepShipping() }
     // A cancelled task still runs one round.
     shipping.cancel()
     await shipping.value
-    #expect(try await texts() == ["kept"])
+    #expect(try await texts().contains("old") == hasJumped)
   }
 
   @Test func expiredRecordsAreDeletedWithoutBreakingTheChain() async throws {

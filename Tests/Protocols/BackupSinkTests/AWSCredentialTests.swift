@@ -148,6 +148,11 @@
       #expect(Files.text(of: "\(home.path)/\(cache)")?.contains("NEXT") == true)
     }
 
+    @Test func aColonSeparatesANameFromItsValue() async throws {
+      try configure("[default]\n" + Self.section("a=b").replacing(" = ", with: ": "))
+      #expect(try await options(try ScriptedServer([])).credentials == Self.keys("a=b"))
+    }
+
     @Test func aProcessGetsItsArgumentsUnchanged() async throws {
       try home.put(Self.json("process", expiry: "2999-01-01T01:00:00.5+01:00").utf8, at: "$a #b;")
       try home.put("echo noise >&2; cat \"$HOME/$1\"".utf8, at: "my script")

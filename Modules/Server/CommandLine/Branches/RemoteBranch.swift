@@ -44,7 +44,7 @@
       let (password, engine): (String, String) = (ServerDirectories.randomPassword(), created["Engine"] ?? "")
       try client.call(
         "ModifyDBCluster", cluster.merging(["MasterUserPassword": password, "ApplyImmediately": "true"]) { $1 })
-      let instance: [String: String] = ["DBInstanceIdentifier": name + "-1"]
+      let instance: [String: String] = ["DBInstanceIdentifier": name.ending(with: "-1")]
       let settings: [String: String] = ["Engine": engine, "DBInstanceClass": InstanceRecord.serverlessClass]
       try client.call("CreateDBInstance", settings.merging(cluster) { $1 }.merging(instance) { $1 })
       try wait(until: "is available") {

@@ -98,6 +98,9 @@ struct FirstStartOptions: ParsableArguments {
     }
     let readers = readers ?? defaultReaders
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
+    do { _ = try size.map(BuiltInScalers.capacity(named:)) } catch {
+      throw ControlError("invalid value for --class: \(error)")
+    }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
     // Migration: a directory whose first start was left incomplete by a release whose default policy was `aurora`. That

@@ -37,7 +37,11 @@ extension ClusterFile {
   /// Makes the changes that options request, or refuses them; blocks.
   mutating func apply(_ assignments: [Assignment?], in directory: String) throws {
     let old = self
-    for case let change? in assignments { try assign(change.name, change.text, option: change.option) }
+    var refusals: [String] = []
+    for case let change? in assignments {
+      do { try assign(change.name, change.text, option: change.option) } catch { refusals.append("\(error)") }
+    }
+    guard refusals.isEmpty else { throw ControlError(refusals.joined(separator: ". Also ")) }
     try checkChange(from: old, in: directory)
     if let note = noteOnBackupEndpoint { printToStderr(note) }
   }

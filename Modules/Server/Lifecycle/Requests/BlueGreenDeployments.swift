@@ -258,7 +258,7 @@ extension String {
   /// Appends a suffix to an identifier within the limit of 63 characters.
   ///
   /// A long identifier loses its middle, because the instances of a cluster usually differ at the end.
-  fileprivate func ending(with suffix: String) -> String {
+  package func ending(with suffix: String) -> String {
     guard count + suffix.count > 63 else { return self + suffix }
     return (prefix(24) + self.suffix(39 - suffix.count)).split(separator: "-").joined(separator: "-") + suffix
   }

@@ -54,7 +54,7 @@ extension InstalledEngine {
     let current = AuroraParameters.translated(current, for: engine)
     let merged = current.merging(changes) { $1 }
     do throws(ServerError) {
-      for (name, value) in changes.sorted(by: { $0.key < $1.key }) {
+      try ServerError.checkEach(changes) { name, value throws(ServerError) in
         try checkRules(name, value)
         try checkAccess(name, value, known[name], allowing: allowed)
       }

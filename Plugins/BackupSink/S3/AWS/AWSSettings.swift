@@ -105,10 +105,10 @@
         if line.hasPrefix("["), let end = line.firstIndex(of: "]") {
           let words = line[..<end].dropFirst().split(whereSeparator: \.isWhitespace)
           (section, group) = (words.map { unquoted($0) }.joined(separator: " "), nil)
-        } else if let sign = line.firstIndex(of: "=") {
+        } else if let sign = line.firstIndex(where: "=:".contains) {
           let key = unquoted(line[..<sign]).lowercased()
           // The value of `credential_process` is a command, so its quotes are kept and `#` starts no comment.
-          let command = raw.drop { $0 != "=" }.dropFirst().trimmingCharacters(in: .whitespaces)
+          let command = raw.drop { $0 != line[sign] }.dropFirst().trimmingCharacters(in: .whitespaces)
           let value = key == "credential_process" ? command : unquoted(line[sign...].dropFirst())
           let indent = raw.prefix(while: \.isWhitespace).count
           if indent <= group?.indent ?? 0 { group = nil }

@@ -7,7 +7,7 @@
   // Only the server knows every rule for its parameters, so new values are tried on a server with an empty database.
   extension MySQLEngine {
     package func check(parameters: [String: String], of cluster: String) throws(ServerError) {
-      for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try ServerSettings.check(name, value) }
+      try ServerError.checkEach(parameters, ServerSettings.check)
       if servers.contains(where: { $0.startParameters == parameters }) { return }
       let path = "\(directory)/\(cluster)/.trial"
       SystemFiles.removeAll(path)
@@ -45,7 +45,7 @@
           error.code == .unavailable ? .timedOut : .refusedParameter, "\(title) accepts no connection with this value",
           error.message)
       }
-      for name in parameters.keys.sorted() {
+      try ServerError.checkEach(parameters) { name, _ throws(ServerError) in
         // A successful start does not prove that the name is a system variable, because the server also accepts
         // abbreviations and command-line options.
         guard known.contains(settings.name(name)) else {

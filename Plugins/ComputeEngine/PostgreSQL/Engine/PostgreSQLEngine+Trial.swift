@@ -10,7 +10,13 @@ extension PostgreSQLEngine {
   ///
   /// - Throws: `.refusedParameter` with PostgreSQL's explanation, or another code if the check could not be made.
   package func check(parameters: [String: String], of cluster: String) throws(ServerError) {
-    for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
+    try ServerError.checkEach(parameters) { name, value throws(ServerError) in
+      try ServerParameter.check(name, value)
+      // These are refused only in changes, so that a cluster that has stored one still starts.
+      guard ["include", "include_dir", "include_if_exists"].contains(name) else { return }
+      throw ServerError(
+        .refusedParameter, name, "this is not a parameter, and its file is on one machine; set the values in that file")
+    }
     let running = servers
     if running.contains(where: { $0.configuration.parameters == parameters }) { return }
     let path = "\(directory)/\(cluster)/.trial"

@@ -34,7 +34,8 @@ extension ReplicatedServer {
     let tables = try client.run(
       """
       SELECT c.oid::regclass::text, relreplident::text,
-        (SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)
+        (SELECT count(*) FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped),
+        (SELECT count(*) FROM pg_index WHERE indrelid = c.oid AND indisprimary AND NOT indimmediate)
       FROM \(terms.relations) AND relkind = 'r'
         AND (relreplident = 'n' OR NOT EXISTS (SELECT FROM pg_index i WHERE \(Self.isKey))) ORDER BY 1
       """, in: database)
@@ -48,13 +49,16 @@ extension ReplicatedServer {
         guard error.state == "42883" else { throw error }
         isComparable = false
       }
+      let isDeferrable: Bool = try row.get(3, as: Int.self) > 0
+      let key: String = isDeferrable ? "a primary key without DEFERRABLE" : "a primary key"
       if !isComparable {
         found.append(
-          "the table \(table) needs a primary key as its replica identity, because it has a column whose type has no "
-            + "equality operator, such as json")
+          "the table \(table) needs a replica identity, because it has a column whose type has no "
+            + "equality operator, such as json; give it \(key)")
       } else if !isFull {
         let other = try row.get(2, as: Int.self) == 0 ? ", or run ALTER TABLE \(table) REPLICA IDENTITY FULL" : ""
-        found.append("the table \(table) has no replica identity; give it a primary key\(other)")
+        let cause: String = isDeferrable ? ", because its key is deferrable" : ""
+        found.append("the table \(table) has no replica identity\(cause); give it \(key)\(other)")
       }
     }
     return found

@@ -19,6 +19,11 @@ package struct StandbySource: Sendable {
   private static let storedKeys: [String] = ["host", "port", "user", "dbname", "sslmode", "channel_binding"] + fileKeys
   /// The parameters that only help to find the stored ones, or that the cluster chooses itself.
   private static let transientKeys: [String] = ["password", "passfile", "service", "target_session_attrs"]
+  /// The parameters of a URI that was made for an application, which affect neither security nor the choice of server.
+  private static let harmlessKeys: [String] = [
+    "application_name", "client_encoding", "connect_timeout", "fallback_application_name", "keepalives",
+    "keepalives_count", "keepalives_idle", "keepalives_interval", "load_balance_hosts", "options", "tcp_user_timeout",
+  ]
 
   private let values: [String: String]
   let hosts: [Host]
@@ -26,6 +31,8 @@ package struct StandbySource: Sendable {
   package var password: String?
   /// Whether the text from which the source was parsed has the password.
   package let hasInlinePassword: Bool
+  /// The parameters of that text that have no effect.
+  package let ignoredKeys: [String]
 
   /// Parses a connection string or URI.
   ///
@@ -38,8 +45,13 @@ package struct StandbySource: Sendable {
     guard let given = Self.values(of: PQconninfoParse(text, nil)), given["dbname"]?.contains("@") != true else {
       throw syntax
     }
-    guard given.keys.allSatisfy((Self.storedKeys + Self.transientKeys).contains) else {
-      throw invalid("specify only these connection parameters: \(Self.storedKeys.joined(separator: ", "))")
+    ignoredKeys = Self.harmlessKeys.filter { given[$0] != nil }
+    let known: [String] = Self.storedKeys + Self.transientKeys + Self.harmlessKeys
+    let refused: [String] = given.keys.filter { !known.contains($0) }.sorted()
+    guard refused.isEmpty else {
+      throw invalid(
+        "remove \(refused.joined(separator: ", ")), and specify only these connection parameters: "
+          + Self.storedKeys.joined(separator: ", "))
     }
     guard slot.map({ $0.wholeMatch(of: /[a-z0-9_]{1,63}/) != nil }) ?? true else {
       throw invalid("the name of a slot has at most 63 lowercase letters, digits and underscores")
