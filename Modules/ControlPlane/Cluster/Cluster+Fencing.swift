@@ -1,6 +1,7 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
+import BorealisStorageFleet
 import BorealisSystem
 import Synchronization
 
