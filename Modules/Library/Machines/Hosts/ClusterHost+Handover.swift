@@ -9,10 +9,10 @@ extension ClusterHost {
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
-    // `try?` hides no error here, because `successor` throws only for a named target. A nil result means that no other
+    // `try?` hides no error here, because `successor` then throws only for a named target. A nil result means that no other
     // host can take over.
     guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
-      (try? successor(nil)) != nil
+      (try? successor(nil, isStopping: true)) != nil
     else { return }
     cluster.post(.handoverBeforeStop, "host \(name) hands the writer over to another host before it stops")
     let failure = await withTimeout(milliseconds: Self.stopTimeout) { [self] () -> String in
@@ -46,7 +46,7 @@ extension ClusterHost {
   ///
   /// - Returns: The failover's report, or nil if there is no successor on another host or if `isStopping` is set.
   func handOver(to target: String?, isStopping: Bool = false) async throws(ManagementError) -> FailoverReport? {
-    guard let keys, let next = try successor(target) else { return nil }
+    guard let keys, let next = try successor(target, isStopping: isStopping) else { return nil }
     guard await holdsVolume, let current = assignment,
       current.host == name
     else {
@@ -107,8 +107,15 @@ extension ClusterHost {
   /// Returns the host that is to take over the writer, or nil if there is none.
   ///
   /// This is the host of the instance `target` or, without a target, another eligible host with the lowest promotion
-  /// tier.
-  private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
+  /// tier. A host that yields the writer is chosen only if this one stops.
+  private func successor(_ target: String?, isStopping: Bool) throws(ManagementError) -> HostWatch.Received? {
+    guard let next = try candidate(target) else { return nil }
+    if !isStopping, let reason = next.report.reasonToYield {
+      throw ManagementError(.refused, "the writer stays off host \(next.report.state.name), because \(reason)")
+    }
+    return next
+  }
+  private func candidate(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
       state.withLock { $0.detector.recentStates(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }
         .map(

@@ -74,6 +74,10 @@ struct HostReport: Hashable, Sendable, Codable {
   var sessions: [UInt64] = []
   /// Why the engine would refuse to start a writer on this host.
   var writerObstacle: String?
+  /// Why the writer should run on another host for as long as one is available.
+  var reasonToYield: String?
+  /// The value of `WriterSite.versions`.
+  var engineVersions: [String]?
   var process: ProcessReport?
 }
 

@@ -177,9 +177,11 @@ extension RegionHost {
     case .detach(let region): return .done(try await leave(region ?? name, state))
     case .switchover(let target):
       (successor, loss) = (target ?? name, nil)
+      try checkEngineVersions(in: successor)
       try await driver.serialized { [successor] in try await handOver(to: successor) }
     case .failover(_, let allowsLoss):
       (successor, loss) = (name, try describeLoss(state))
+      try checkEngineVersions(in: successor)
       guard allowsLoss else {
         throw ManagementError(.refused, "a failover to \(name) needs --allow-data-loss. \(loss ?? "")")
       }

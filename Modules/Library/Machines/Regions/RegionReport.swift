@@ -46,6 +46,8 @@ struct RegionReport: Sendable, Codable {
   var sessions: [UInt64] = []
   /// The Region's current problem, if any; the property cannot be renamed, because its name is a JSON key.
   var trouble: String?
+  /// The value of `WriterSite.versions`.
+  var engineVersions: [String]?
   var process: ProcessReport?
 
   var isPrimary: Bool { record?.primary == name && position?.term == record?.term }

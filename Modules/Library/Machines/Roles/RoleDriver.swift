@@ -19,6 +19,7 @@ actor RoleDriver {
   var failure: String?
   var routing = Routing()
   var membership = RegionMembership()
+  var versions: HostVersions = HostVersions(now: SystemClock.now)
   private var lacksStore = false
   private var rules: HostRules
   private let rounds = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -75,6 +76,7 @@ actor RoleDriver {
     }
     (inputs.hasWriter, inputs.hasFailed) = (writerState.writer != nil, writerState.hasFailed)
     inputs.hasWriterElsewhere = holder?.report.writer != nil
+    shareVersions(among: others, inputs, now)
     var isFenced = false
     if let region {
       inputs.region = observe(region)
@@ -209,11 +211,12 @@ actor RoleDriver {
     let configuration = cluster.configuration
     let obstacle = configuration.engine?.writerObstacle(of: configuration.identifier)
     // With a tier beyond the valid ones, the failover controllers of every release prefer all other hosts.
-    let tier = obstacle == nil ? tier : PromotionTier.range.upperBound + 1
+    let reason: String? = cluster.versionedEngine?.reasonToYieldWriter(of: configuration.identifier)
+    let tier = obstacle == nil && reason == nil ? tier : PromotionTier.range.upperBound + (obstacle == nil ? 1 : 2)
     let hasChanged = host.state.withLock { state in
       let before = state.report
       (state.report.state.duty, state.report.state.tier) = (duty, tier)
-      state.report.writerObstacle = obstacle
+      (state.report.writerObstacle, state.report.reasonToYield) = (obstacle, reason)
       state.report.state.engineFailed = engineFailed ? true : nil
       (state.report.instances, state.report.writer) = (instances, writer.map(HostReport.Writer.init))
       (state.report.replica, state.report.history) = (replica.map(HostReport.Writer.init), history)
