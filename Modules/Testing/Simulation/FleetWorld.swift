@@ -159,11 +159,16 @@ final class FleetWorld {
     wire += effects.sends
     for case .repair(let action) in effects.events {
       let group = writer.machine.configurations[Int(action.group.value)]
+      // A node may have started since the last observation, and the writer may already have heard from it.
+      observeNodes()
       replacements.check(action.plan, in: group, settings: repairSettings, now: now)
     }
     events += effects.events
     reads += effects.reads
     effects.removeAll()
+  }
+  private func observeNodes() {
+    replacements.observe(nodes.indices.map { nodes[$0] != nil && !isCutOff[$0] }, now: now)
   }
 
   func run(milliseconds: Int) { for _ in 0..<milliseconds { step() } }
@@ -172,7 +177,7 @@ final class FleetWorld {
     now = now.advanced(byMilliseconds: 1)
     let (arriving, millisecond) = (wire, now.nanoseconds / 1_000_000)
     wire = []
-    if millisecond % 10 == 0 { replacements.observe(nodes.indices.map { nodes[$0] != nil && !isCutOff[$0] }, now: now) }
+    if millisecond % 10 == 0 { observeNodes() }
     var hasWork = nodes.map { _ in false }
     for message in arriving where !delay(message) { deliver(message, &hasWork) }
     while let first = slowLink.first, first.arrival <= now { deliver(slowLink.removeFirst().message, &hasWork) }

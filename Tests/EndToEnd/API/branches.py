@@ -112,6 +112,9 @@ def postgresql(binary: str) -> None:
         contains(branch(service, "delete", "shop", code=1).stderr, "lacks the tag")
         contains(branch(service, "delete", "shop-a").stdout, "is deleted")
         contains(branch(service, "delete", "shop-a").stdout, "does not exist")
+        longest = "x" * 61 + "-y"
+        equal(create_branch(service, "shop", longest).sql(COUNT), "3")
+        contains(branch(service, "delete", longest).stdout, "is deleted")
         interrupt(service, parent)
 
 

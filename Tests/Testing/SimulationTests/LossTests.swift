@@ -38,6 +38,11 @@ import Testing
     #expect(added.count >= 3 && !added.flatMap(\.members).contains { lost.contains($0.node) })
   }
 
+  @Test("I18 holds if a segment moves to a node that has started a few milliseconds ago")
+  func moveToANodeThatHasJustStarted() {
+    #expect(MoveSimulation.run(SimulationOptions(seed: 24_872_248_525_248)).violations.isEmpty)
+  }
+
   @Test(
     "I18 is violated if a writer moves a segment because it overlooks a member that is down", arguments: [false, true])
   func overlookedFailure(overlooks: Bool) throws {
