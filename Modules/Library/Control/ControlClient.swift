@@ -1,5 +1,6 @@
 import BorealisClusterDirectory
 import Foundation
+import Synchronization
 
 /// A blocking client of a cluster that another process runs, for one thread at a time.
 package final class ControlClient {
@@ -8,6 +9,8 @@ package final class ControlClient {
 
   private let socket: LineSocket
   private let directory: String
+  /// Whether the cluster runs on other machines, to which a `ControlTunnel` forwards the requests.
+  package private(set) var isTunneled: Bool = false
 
   /// Connects to the cluster in a directory.
   ///
@@ -40,6 +43,7 @@ package final class ControlClient {
     switch answer {
     case nil: throw ControlError("the process that ran the cluster in \(directory) is shutting down", .changing)
     case .error(let text, ControlServer.changing, _, _) where !duringStart: throw ControlError(text, .changing)
+    case .done(ControlTunnel.greeting): isTunneled = true
     // Any other error also shows that the process responds; earlier releases reject `hello` as unknown.
     default: break
     }
@@ -70,6 +74,10 @@ package final class ControlClient {
   ///
   /// May be called from a signal handler.
   package func interrupt() { socket.shutdown() }
+  /// Asks the cluster to cancel the running statement, and returns false if no request awaits its reply.
+  ///
+  /// May be called from a signal handler.
+  func cancelStatement() -> Bool { socket.requestCancellation() }
 
   /// Sends a request, passes each line of the reply before the final `done` to `body`, and returns the text of `done`.
   ///
@@ -78,6 +86,8 @@ package final class ControlClient {
   package func ask(_ request: ControlRequest, _ body: (ControlReply) -> Void = { _ in }) throws(ControlError) -> String
   {
     try socket.write(request)
+    socket.awaitsReply.store(true, ordering: .releasing)
+    defer { socket.awaitsReply.store(false, ordering: .releasing) }
     while let reply = try socket.read(ControlReply.self) {
       switch reply {
       case .done(let text): return text
@@ -116,5 +126,5 @@ package final class ControlClient {
 
 extension ControlError {
   /// Whether a read has timed out.
-  fileprivate var isTimeout: Bool { systemCode == EAGAIN || systemCode == EWOULDBLOCK }
+  var isTimeout: Bool { systemCode == EAGAIN || systemCode == EWOULDBLOCK }
 }

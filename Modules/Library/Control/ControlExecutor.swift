@@ -3,12 +3,14 @@ import BorealisSQLShell
 import Borealis
 import Foundation
 
-/// An error of an engine other than SQLite, whose text contains its code.
+/// An error that does not come from SQLite, and whose text contains its code if it has one.
 private struct EngineFailure: Error, CustomStringConvertible {
   let text: String
   let isOutcomeUnknown: Bool
-  // `isOutcomeUnknown` adds nothing to the description, because `text` already mentions an unknown outcome.
-  var description: String { text }
+  var description: String {
+    // The text of an engine's error already mentions an unknown outcome.
+    text + (isOutcomeUnknown && !text.contains("unknown") ? "; whether it was committed is unknown" : "")
+  }
 }
 
 /// Runs a shell's statements on a cluster that another process runs.
@@ -20,10 +22,15 @@ package final class ControlExecutor: SQLExecutor {
   package private(set) var instance = ""
   /// Whether a transaction is open.
   package private(set) var isInTransaction = false
+  /// Whether the session has ended; all statements are then refused until `acceptNewSession` is called.
+  package private(set) var isSessionLost: Bool = false
+  /// Whether the next statement must connect again.
   private var isBroken = false
   private var isRunning = false
-  /// Whether the current statement has been interrupted.
-  private var isInterrupted = false
+  /// The time in seconds at which the current statement was first interrupted.
+  private var interruptedAt: Int?
+  /// The seconds that the cluster has to cancel a statement, after which another interrupt closes the connection.
+  private static var cancellationSeconds: Int { 2 }
   /// The statement that was run last.
   private var last = ""
   private var progress: ((String) -> Void)?
@@ -39,6 +46,9 @@ package final class ControlExecutor: SQLExecutor {
   /// Reports the progress of long statements to `report`.
   package func onProgress(_ report: ((String) -> Void)?) { progress = report }
 
+  /// Lets the next statement run in a new session.
+  package func acceptNewSession() { (isSessionLost, isBroken) = (false, isBroken || isSessionLost) }
+
   /// The maximum size of a statement in bytes.
   ///
   /// The limit bounds memory use, because this process and the cluster each hold several copies of a statement.
@@ -46,6 +56,7 @@ package final class ControlExecutor: SQLExecutor {
 
   /// Reconnects if necessary, and refuses a statement that is too large.
   private func prepare(_ statements: [String]) throws {
+    guard !isSessionLost else { throw ControlError("the session was lost, so this statement was not run") }
     for sql in statements where sql.utf8.count > Self.statementMax {
       throw SQLiteError(
         code: 18,
@@ -64,13 +75,13 @@ package final class ControlExecutor: SQLExecutor {
       isBroken = false
     }
     last = statements.last ?? ""
-    isInterrupted = false
+    interruptedAt = nil
   }
   /// Returns the error for statements that got no reply.
   private func unanswered(_ error: ControlError, _ statements: [String]) -> SQLiteError {
     let sql = statements.last ?? ""
-    isBroken = true
-    guard isInterrupted else {
+    isSessionLost = true
+    guard interruptedAt != nil else {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
     // A SELECT on SQLite commits nothing. On a server engine, it can call a function that writes.
@@ -101,7 +112,8 @@ package final class ControlExecutor: SQLExecutor {
           isInTransaction = isOpen
         case .error(let text, let code, let isUnknown, let isOpen):
           isInTransaction = isOpen
-          failure = failure ?? ControlExecutor.error(text, code, sql, isOutcomeUnknown: isUnknown)
+          let reported: any Error = noteError(text, code, sql, isOutcomeUnknown: isUnknown)
+          failure = failure ?? reported
         default: break
         }
       }
@@ -130,7 +142,7 @@ package final class ControlExecutor: SQLExecutor {
         case .statement(let count, let isOpen): (done, isInTransaction) = (count ?? 0, isOpen)
         case .error(let text, let code, let isUnknown, let isOpen):
           isInTransaction = isOpen
-          failure = ControlExecutor.error(text, code, "", isOutcomeUnknown: isUnknown)
+          failure = noteError(text, code, "", isOutcomeUnknown: isUnknown)
         default: break
         }
       }
@@ -139,23 +151,29 @@ package final class ControlExecutor: SQLExecutor {
     }
     return (done, failure)
   }
-  /// Converts an error reply, whose code is either a SQLSTATE or a SQLite code such as `SQLITE_BUSY (5)`.
-  private static func error(_ text: String, _ code: String, _ sql: String, isOutcomeUnknown: Bool) -> any Error {
-    guard !code.hasPrefix("SQLSTATE") else { return EngineFailure(text: text, isOutcomeUnknown: isOutcomeUnknown) }
+  /// Notes whether an error reply ends the session, and converts it.
+  ///
+  /// The code of a statement's error is either a SQLSTATE or a SQLite code such as `SQLITE_BUSY (5)`.
+  private func noteError(_ text: String, _ code: String, _ sql: String, isOutcomeUnknown: Bool) -> any Error {
+    if code.hasSuffix(ControlSession.lossMark) || code == ControlServer.changing { isSessionLost = true }
+    guard code.contains("(") else { return EngineFailure(text: text, isOutcomeUnknown: isOutcomeUnknown) }
     let digits = code.drop { $0 != "(" }.dropFirst().prefix { $0.isNumber }
     return SQLiteError(code: Int32(digits) ?? 1, message: text, isOutcomeUnknown: isOutcomeUnknown)
   }
 
-  /// Interrupts a running statement by closing the connection; the next statement reconnects.
+  /// Cancels the running statement and keeps the session, or gives the session up if the cluster has not reacted.
   package func interrupt() {
     guard isRunning else { return }
-    isBroken = true
-    isInterrupted = true
-    client.interrupt()
+    let (now, first): (Int, Int?) = (time(nil), interruptedAt)
+    interruptedAt = first ?? now
+    if now - (first ?? now) <= Self.cancellationSeconds, client.cancelStatement() { return }
+    // Without a request in progress, the statement is either still being sent or has just ended.
+    if first != nil { client.interrupt() }
   }
 
   /// Makes the cluster's writer import a database from a local file.
   package func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
+    try prepare([])
     guard !isInTransaction else {
       throw SQLiteError(code: 21, message: "an import cannot be part of a transaction")
     }
@@ -169,7 +187,7 @@ package final class ControlExecutor: SQLExecutor {
           report = SQLImportReport(tables: tables, rows: rows, bytes: bytes)
         }
         if case .error(let text, let code, let isUnknown, _) = reply {
-          failure = ControlExecutor.error(text, code, "", isOutcomeUnknown: isUnknown)
+          failure = noteError(text, code, "", isOutcomeUnknown: isUnknown)
         }
       }
     } catch { throw failure ?? SQLiteError(code: 1, message: error.description, isOutcomeUnknown: true) }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisComputeEngine
 
-// Runs the SQL statements of a client of the control socket, and tracks its transaction. A transaction is *lost* if its
+// Runs the SQL statements of a client of the control socket. The client's session and its transaction are *lost* if the
 // database connection breaks, as in a failover, while the client stays connected.
 extension ControlSession {
   /// The numbers of rows and bytes after which a line of a reply ends, and further rows go into the next line.
@@ -26,7 +26,12 @@ extension ControlSession {
       default: try namedEndpoint(name)
       }
     // The connection is not from the endpoint's pool, so its settings affect no other client.
-    let connection = try wait { try await endpoint.connect() }
+    let connection = try wait {
+      let new: any SQLConnection = try await endpoint.connect()
+      // A connection to a reader would otherwise get a new session when the reader follows a new writer.
+      _ = try await (new as? any PreparableConnection)?.adopt(.irreplaceable)
+      return new
+    }
     guard let setup = engineKind?.shellSetup else { return connection }
     do { _ = try wait { try await connection.execute(setup, parameters: []) } } catch {
       connection.close()
@@ -53,13 +58,29 @@ extension ControlSession {
 
   /// Returns the connection for a statement, or nil if it is the ROLLBACK of a lost transaction and need not be run.
   private func connection(for text: String) throws -> (any SQLConnection)? {
-    if let open = connection, open.isUsable, mayUse(open) { return open }
+    if let open = connection, open.isUsable, mayUse(open) {
+      hasUsedSession = true
+      return open
+    }
     connection?.close()
     connection = nil
+    if hasUsedSession { throw refusalAfterLoss(of: text) }
     if transaction != .none, try endLost(text) { return nil }
     let new = try connect(endpoint)
-    connection = new
+    (connection, hasUsedSession) = (new, true)
     return new
+  }
+  /// Returns the error for the first statement after the session was lost, which might mean something else in a new one.
+  private func refusalAfterLoss(of sql: String) -> SQLError {
+    (hasUsedSession, isRefusedAfterLoss) = (false, true)
+    var text: String = "the session was lost, as happens in a failover or a restart, so this statement was not run"
+    if transaction != .none {
+      let boundary: TransactionBoundary? = TransactionBoundary(sql)
+      transaction = boundary == .commit || boundary == .rollback ? .none : .lost
+      text += "; none of the changes of the open transaction were committed; "
+      text += transaction == .lost ? "ROLLBACK, or begin again" : "begin again"
+    }
+    return SQLError(.connectionLost, text, sql: sql)
   }
   /// Returns whether a statement may run on an open connection.
   ///

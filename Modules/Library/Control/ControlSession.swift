@@ -14,6 +14,12 @@ final class ControlSession {
   var endpoint = "cluster"
   /// The client's transaction on the connection.
   var transaction = Transaction.none
+  /// Whether the client has used its session, whose settings and temporary tables a new connection would lack.
+  var hasUsedSession: Bool = false
+  /// Whether the current request has been refused because the session was lost before it.
+  var isRefusedAfterLoss: Bool = false
+  /// Ends the code of an error reply if the client's session is lost.
+  static let lossMark: String = ", session lost"
 
   init(_ socket: LineSocket, _ service: ManagementService) {
     self.socket = socket
@@ -29,6 +35,7 @@ final class ControlSession {
     var next: ControlRequest? = first
     while let request = next {
       let answer: ControlReply
+      isRefusedAfterLoss = false
       do { answer = .done(try perform(request)) } catch { answer = reply(to: error) }
       try socket.write(answer)
       next = try socket.read(ControlRequest.self)
@@ -46,6 +53,7 @@ final class ControlSession {
     } else if let reason = (error as? ManagementError)?.reason {
       code = reason.rawValue
     }
+    if isRefusedAfterLoss || hasUsedSession && connection?.isUsable != true { code += Self.lossMark }
     // The statement is left out of the message, because the client prints it itself.
     let text = (error as? SQLError).map { "\($0.withoutStatement)" } ?? "\(error)"
     return .error(
@@ -68,6 +76,7 @@ final class ControlSession {
       connection?.close()
       endpoint = arguments["endpoint"] ?? "cluster"
       let new = try connect(endpoint)
+      hasUsedSession = false
       // A reconnecting client sets `lost` if the disconnection has rolled back its transaction. Its statements are then
       // refused until it ends that transaction, because each of them would otherwise commit on its own.
       transaction = arguments["lost"] == "yes" ? .lost : .none

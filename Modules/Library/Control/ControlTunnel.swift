@@ -1,12 +1,16 @@
 import BorealisClusterDirectory
+import BorealisParsing
 import BorealisSystem
 import Foundation
 
 /// A control socket whose requests are answered by a process on another machine.
 ///
-/// Each request is delivered over a new connection to that process's own control socket, so SQL sessions and streams of
-/// events are not supported.
+/// A client that sends `connect` gets a `TunneledSession` on that machine. Every other request is delivered over a new
+/// connection to the process's own control socket. Streams of events are not supported.
 package final class ControlTunnel: Sendable {
+  /// The reply to `hello`, which tells a client that the cluster is not on its machine.
+  static let greeting: String = "tunnel"
+
   private let listener: Int32
   private let path: String
   private let isClosed = Guarded(false)
@@ -32,7 +36,7 @@ package final class ControlTunnel: Sendable {
           continue
         }
         // An error means that the client has disconnected or sent an invalid request, and only ends its connection.
-        _ = WorkerThread("control tunnel") { try? Self.serve(LineSocket(descriptor: descriptor), forward) }
+        _ = WorkerThread("control tunnel") { try? TunnelClient(LineSocket(descriptor: descriptor), forward).serve() }
       }
       close(made)
     }
@@ -47,15 +51,41 @@ package final class ControlTunnel: Sendable {
     }
   }
 
-  private static func serve(_ socket: LineSocket, _ forward: (String) throws -> [String]) throws {
-    while let line = try socket.readLine() {
+  /// Sends the line of a request to the cluster in a directory, and returns the lines of its reply; blocks.
+  package static func deliver(_ line: String, to directory: String) throws(ControlError) -> [String] {
+    if let request = try? JSONDecoder().decode(ControlRequest.self, from: Data(line.utf8)),
+      let identifier = request.arguments[TunneledSession.argument]
+    {
+      return try TunneledSession.deliver(line, command: request.command, session: identifier, to: directory)
+    }
+    return try LineSocket(path: ClusterDirectory.socketPath(in: directory)).replies(to: line)
+  }
+}
+
+/// Forwards the requests of one client of a tunnel, on a thread of its own.
+private final class TunnelClient {
+  private let socket: LineSocket
+  private let forward: @Sendable (String) throws -> [String]
+  /// The identifier of the client's `TunneledSession`, once it has connected.
+  private var session: String?
+  private var (hasSentStatement, isSessionKept): (Bool, Bool) = (false, false)
+
+  init(_ socket: LineSocket, _ forward: @escaping @Sendable (String) throws -> [String]) {
+    (self.socket, self.forward) = (socket, forward)
+  }
+
+  func serve() throws {
+    defer { signal(.close) }
+    socket.limitReads(seconds: TunneledSession.keepSeconds)
+    while let line = try nextLine() {
+      let request: ControlRequest = try JSONDecoder().decode(ControlRequest.self, from: Data(line))
       // Clients send `hello` only to test that the socket responds, so it is not forwarded.
-      guard try JSONDecoder().decode(ControlRequest.self, from: Data(line)).command != "hello" else {
-        try socket.write(ControlReply.done(""))
+      guard request.command != "hello" else {
+        try socket.write(ControlReply.done(ControlTunnel.greeting))
         continue
       }
       let replies: [String]
-      do { replies = try forward(String(decoding: line, as: UTF8.self)) } catch {
+      do { replies = try answer(request, String(decoding: line, as: UTF8.self)) } catch {
         return try socket.write(
           ControlReply.error(
             text: "\(error)", code: ControlServer.changing, isOutcomeUnknown: true, isInTransaction: false))
@@ -63,20 +93,46 @@ package final class ControlTunnel: Sendable {
       for reply in replies { try socket.write(line: Array(reply.utf8)) }
     }
   }
-
-  /// Sends the line of a request to the cluster in a directory, and returns the lines of its reply; blocks.
-  package static func deliver(_ line: String, to directory: String) throws(ControlError) -> [String] {
-    let socket = try LineSocket(path: ClusterDirectory.socketPath(in: directory))
-    try socket.write(line: Array(line.utf8))
-    var replies: [String] = []
-    while let reply = try socket.readLine(), replies.count < 100_000 {
-      replies.append(String(decoding: reply, as: UTF8.self))
-      // A line that cannot be decoded is passed on too, because the client may run a later release that knows it.
-      switch try? JSONDecoder().decode(ControlReply.self, from: Data(reply)) {
-      case .done, .error: return replies
-      default: continue
+  /// Returns the client's next request, and keeps its session open while it is idle.
+  private func nextLine() throws(ControlError) -> [UInt8]? {
+    while true {
+      do throws(ControlError) { return try socket.readLine() } catch {
+        guard error.isTimeout else { throw error }
+        signal(.keep)
       }
     }
-    throw ControlError("the cluster stopped before it replied", .changing)
+  }
+  private func answer(_ request: ControlRequest, _ line: String) throws -> [String] {
+    if request.command == "connect" { (session, hasSentStatement) = (session ?? UUID().uuidString, false) }
+    guard let session else { return try forward(line) }
+    if ["sql", "batch"].contains(request.command) { try checkSession() }
+    var marked: ControlRequest = request
+    marked.arguments[TunneledSession.argument] = session
+    let (text, done) = (try JSONText.checked(marked), ThreadSignal())
+    let outcome: Guarded<Result<[String], any Error>> = Guarded(.success([]))
+    _ = WorkerThread("control tunnel") { [forward] in
+      let result: Result<[String], any Error> = Result { try forward(text) }
+      outcome.withLock { $0 = result }
+      done.raise()
+    }
+    while !done.wait(milliseconds: 200) {
+      if socket.isAbandoned { signal(.close) } else if socket.isCancellationRequested { signal(.cancel) }
+    }
+    return try outcome.withLock { $0 }.get()
+  }
+  /// Refuses a second statement if the other machine runs a release that gives each statement a new session.
+  private func checkSession() throws(ControlError) {
+    defer { hasSentStatement = true }
+    guard hasSentStatement, !isSessionKept else { return }
+    isSessionKept = signal(.keep)
+    guard isSessionKept else {
+      throw ControlError("the writer's machine has not kept the session; if it runs an earlier release, upgrade it")
+    }
+  }
+  /// Sends a signal about the session, if there is one, and returns whether the other machine has accepted it.
+  @discardableResult
+  private func signal(_ signal: TunneledSession.Signal) -> Bool {
+    guard let session else { return false }
+    return (try? forward(JSONText.checked(ControlRequest(signal.rawValue, [TunneledSession.argument: session])))) == []
   }
 }

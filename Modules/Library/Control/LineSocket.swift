@@ -6,16 +6,24 @@ import BorealisSystem
 
 /// A connected Unix socket that carries one JSON message per line.
 ///
-/// Reads and writes block, and only one thread at a time may perform them.
+/// Reads and writes block, and only one thread at a time may perform them. An empty line after a request asks the other
+/// side to cancel that request's statement.
 final class LineSocket {
   /// The maximum size of a request in bytes; replies have no limit, because one row can have any size.
   ///
   /// The longest allowed statement (`ControlExecutor.statementMax`) fits, even after JSON escaping.
   private static let requestMax = 1 << 30
+  #if canImport(Darwin)
+    private static var sendFlags: Int32 { 0 }
+  #else
+    private static var sendFlags: Int32 { Int32(MSG_NOSIGNAL) }
+  #endif
   private let lineMax: Int
   private let descriptor: Int32
   private var buffer: [UInt8] = []
   private var scanned = 0
+  /// Whether a request has been sent completely and its reply has not ended.
+  let awaitsReply: Atomic<Bool> = Atomic(false)
 
   /// Wraps an accepted connection.
   init(descriptor: Int32) {
@@ -58,13 +66,14 @@ final class LineSocket {
     }
   }
 
-  /// Returns the next line, or nil once the other side has closed the connection.
+  /// Returns the next line that is not empty, or nil once the other side has closed the connection.
   func readLine() throws(ControlError) -> [UInt8]? {
     while true {
       if let end = buffer[scanned...].firstIndex(of: 10) {
         let line = Array(buffer[..<end])
         buffer.removeSubrange(...end)
         scanned = 0
+        if line.isEmpty { continue }
         return line
       }
       scanned = buffer.count
@@ -106,12 +115,7 @@ final class LineSocket {
   func write(line: [UInt8]) throws(ControlError) {
     var rest = (line + [10])[...]
     while !rest.isEmpty {
-      #if canImport(Darwin)
-        let flags: Int32 = 0
-      #else
-        let flags = Int32(MSG_NOSIGNAL)
-      #endif
-      let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, flags) }
+      let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, Self.sendFlags) }
       guard count > 0 else {
         if errno == EINTR { continue }
         throw ControlError("the peer has closed the socket: \(String(cString: strerror(errno)))", .changing)
@@ -135,6 +139,20 @@ final class LineSocket {
   var isAbandoned: Bool {
     var polled = pollfd(fd: descriptor, events: 0, revents: 0)
     return poll(&polled, 1, 0) > 0 && polled.revents & Int16(POLLHUP | POLLERR) != 0
+  }
+  /// Asks the other side to cancel the running statement, and returns false if no request awaits its reply.
+  ///
+  /// Any thread and a signal handler may call this method.
+  @discardableResult
+  func requestCancellation() -> Bool {
+    var feed: UInt8 = 10
+    return awaitsReply.load(ordering: .acquiring) && send(descriptor, &feed, 1, Self.sendFlags) == 1
+  }
+  /// Whether the other side has asked to cancel the statement of the request that was read last.
+  var isCancellationRequested: Bool {
+    var next: UInt8 = buffer.first ?? 0
+    if buffer.isEmpty { _ = recv(descriptor, &next, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
+    return next == 10
   }
   /// Makes a blocked read return; any thread may call this method.
   func shutdown() { shutDownSocket(descriptor) }

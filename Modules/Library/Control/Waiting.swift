@@ -29,11 +29,16 @@ extension LineSocket {
     try write(ControlReply.event(time: event.time, level: event.level.rawValue, text: event.description))
   }
   /// Blocks until `body` has finished; if the client disconnects, it cancels `body` and closes `connection`.
+  ///
+  /// If the client asks to cancel its statement, only `body` is canceled.
   func whileOpen<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T {
     let work = Work(body)
+    // A long result arrives through many short calls, none of which would enter the loop.
+    if isCancellationRequested { work.cancel() }
     while !work.isOver(within: .milliseconds(200)) {
+      if isCancellationRequested { work.cancel() }
       if let text = (connection as? any SQLBatchConnection)?.takeProgress() { write(progress: text) }
       guard isAbandoned else { continue }
       // These calls are repeated until `body` ends, because they do not interrupt a statement that has not begun yet.

@@ -36,11 +36,13 @@ final class FileParts {
 /// Reads the lines of a local file, whose encoding and line ends (LF, CR LF or CR) `ScriptLines` detects.
 final class FileInput: ShellInput {
   private let parts: FileParts
-  private var lines = ScriptLines()
+  private var lines: ScriptLines
   private var isOver = false
   private(set) var failure: String?
 
-  init(_ path: String) throws { parts = try FileParts(path) }
+  init(_ path: String, dialect: StatementReader.Dialect = .sqlite) throws {
+    (parts, lines) = (try FileParts(path), ScriptLines(for: dialect))
+  }
 
   var hasLine: Bool { lines.hasNext }
   func next(prompt: String) -> ShellLine {

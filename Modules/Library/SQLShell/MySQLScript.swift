@@ -1,79 +1,111 @@
-/// Prepares a script for the mysql client, so that a user without the SUPER privilege can load an ordinary dump.
+/// Passes a script to the mysql client unchanged, and adapts a dump so that a user without SUPER can load it.
 ///
-/// It removes DEFINER clauses, the system databases of a dump, and a dump's SET statements that need SUPER, such as
-/// those that set GTIDs or disable the binary log. Only the first tokens of a statement are examined; all other bytes
-/// pass unchanged. A statement is passed on when it is complete, and keeps its line number for the client's error
-/// messages.
-package struct MySQLScript {
-  /// The error for input that ends inside a statement or a comment.
-  package struct Truncation: Error, CustomStringConvertible {
-    package let description: String
-  }
-  private static let systemDatabases = ["mysql", "sys"]
+/// From a dump, it removes the system databases, and the SET statements that set GTIDs or disable the binary log. Only
+/// the first tokens of a statement are examined; all other bytes pass unchanged. A statement of a dump is passed on when
+/// it is complete, and keeps its line number for the client's error messages.
+package struct MySQLScript: ScriptFilter {
+  private static let systemDatabases: [String] = ["mysql", "sys"]
+  private static let trailer: String = "-- Dump completed"
+  /// The beginnings by which a dump without comments is recognized, after an optional marker such as `/*!40101 `.
+  private static let dumpStatements: [String] = [
+    "SET @OLD_", "SET @saved_cs_client", "SET @MYSQLDUMP_", "SET @@GLOBAL.GTID_PURGED", "SET GLOBAL gtid_slave_pos",
+    "CREATE DATABASE /*!32312", "CREATE DEFINER=`", "CREATE ALGORITHM=", "/*M!999999", "/*!999999",
+  ]
 
+  private let master: String
   private let note: (String) -> Void
-  private var reader = StatementReader(.mysql)
+  private var reader: StatementReader = StatementReader(.mysql)
   /// The delimiter that the client uses.
   private var delimiter: [UInt8] = [59]
+  /// The character set in which the client splits its input, if its second bytes can be backslashes.
+  private var doubleByteSet: String?
   /// The number of the line that the output has reached.
-  private var line = 1
-  private var (isDump, hasStatement, endsWithNewline) = (false, false, false)
-  /// Whether a dump's header has been read, but not yet the dump's last line, `-- Dump completed`.
-  private var awaitsTrailer = false
+  private var line: Int = 1
+  private var isDump: Bool = false
+  /// Whether a dump's header has been read, but not yet the dump's last line.
+  private var awaitsTrailer: Bool = false
   /// Whether the statements belong to a system database.
-  private var isSkipping = false
+  private var isSkipping: Bool = false
   private var skipped: Set<String> = []
+  /// The definers that the master user cannot name; after the first, the input is only searched for more.
+  private var otherDefiners: [String] = []
 
-  /// Creates a filter that calls `note` with messages for the user.
-  package init(note: @escaping (String) -> Void) { self.note = note }
+  /// Creates a filter for a session of the user `master`, which calls `note` with messages for the user.
+  package init(master: String, note: @escaping (String) -> Void) { (self.master, self.note) = (master, note) }
 
-  /// Consumes a line of the script, and returns the output for the statements that it completes.
-  package mutating func translated(_ text: ArraySlice<UInt8>) -> [UInt8] {
-    if !reader.isInside {
-      if text.starts(with: "-- MySQL dump".utf8) || text.starts(with: "-- MariaDB dump".utf8) {
-        isDump = true
-        awaitsTrailer = true
-        isSkipping = false
-      } else if text.starts(with: "-- Dump completed".utf8) {
-        awaitsTrailer = false
-        isSkipping = false
-      }
-    }
-    endsWithNewline = text.last == 10 || text.last == 13
+  package mutating func translated(_ text: ArraySlice<UInt8>) throws(ScriptRefusal) -> [UInt8] {
+    try noteMark(text)
     reader.add(bytes: text)
     var output: [UInt8] = []
-    while let statement = reader.nextMySQL() { append(statement, to: &output) }
+    guard isDump else {
+      while reader.nextMySQL() != nil {}
+      delimiter = reader.delimiter
+      // The client does not treat a CR alone as a line end.
+      write(text.last == 13 && !reader.isQuoted ? text.dropLast() + [10] : Array(text), to: &output)
+      return output
+    }
+    while let statement = reader.nextMySQL() { try append(statement, to: &output) }
     if !output.isEmpty { write([10], to: &output) }
     return output
   }
-
-  /// Returns the output for a last statement without a delimiter, which only a handwritten script may have.
-  ///
-  /// - Throws: `Truncation` if the input appears to be cut off.
-  package mutating func end() throws(Truncation) -> [UInt8] {
-    guard reader.isInside else {
-      if awaitsTrailer { note("the dump lacks its last line, '-- Dump completed', and may be incomplete") }
-      return []
+  package mutating func end() throws(ScriptRefusal) -> [UInt8] {
+    guard otherDefiners.isEmpty else {
+      throw ScriptRefusal(
+        description: "the dump has objects that run with the privileges of \(otherDefiners.joined(separator: ", ")), "
+          + "and only that account can create them; log in as that account to load them, or, to give them all "
+          + "privileges of the master user, change their DEFINER to \(master)")
     }
-    guard let last = reader.incomplete else { throw Truncation(description: "the input ends inside a comment") }
-    guard !isDump, !reader.isQuoted, endsWithNewline || !hasStatement else {
-      throw Truncation(
-        description: "the input ends inside the statement that begins in line \(last.line), which was not run; "
-          + "check that the file is complete, and that the statement ends with a delimiter")
-    }
-    var output: [UInt8] = []
-    append((last.bytes + [10], last.line), to: &output)
-    return output + [10]
+    if awaitsTrailer { throw .truncated(lacking: Self.trailer) }
+    guard isDump, reader.isInside else { return [] }
+    throw ScriptRefusal(
+      description: "the dump ends inside a statement or a comment; check that the file is complete, and that its last "
+        + "statement ends with a delimiter")
+  }
+  package var abandonment: [UInt8] { !isDump && reader.isInside ? Array("\n\\c\n".utf8) : [] }
+  package var separator: [UInt8] {
+    (reader.isInside ? [10] + delimiter : []) + Array((delimiter == [59] ? "\n" : "\nDELIMITER ;\n").utf8)
   }
 
-  private mutating func append(_ statement: StatementReader.RawStatement, to output: inout [UInt8]) {
-    hasStatement = true
-    guard let bytes = filtered(statement.bytes) else { return }
+  /// Returns whether a line begins a statement that only dump programs write.
+  static func isOfDump(_ line: ArraySlice<UInt8>) -> Bool {
+    guard let first = line.first, "/SC".utf8.contains(first) else { return false }
+    let code: ArraySlice<UInt8> = line.starts(with: "/*!".utf8) ? line.dropFirst("/*!40101 ".utf8.count) : line
+    return dumpStatements.contains { line.starts(with: $0.utf8) || code.starts(with: $0.utf8) }
+  }
+  /// Returns whether a statement is a command of the client that reads files, runs programs or connects again.
+  static func isCommand(_ statement: [UInt8]) -> Bool {
+    var tokens: MySQLTokens = MySQLTokens(statement)
+    return ["source", "system", "pager", "tee", "edit", "connect"].contains(tokens.next()?.text ?? "")
+  }
+
+  /// Notes whether a line begins or ends a dump.
+  private mutating func noteMark(_ text: ArraySlice<UInt8>) throws(ScriptRefusal) {
+    guard !reader.isQuoted else { return }
+    if StatementReader.Dialect.mysql.isDumpHeader(text) {
+      if awaitsTrailer { throw .truncated(lacking: Self.trailer) }
+      // The client has run a command that ends with its line, such as `source`, but the reader still waits for more.
+      if !isDump { reader.discard() }
+      (isDump, awaitsTrailer, isSkipping) = (true, true, false)
+    } else if text.starts(with: Self.trailer.utf8) {
+      (awaitsTrailer, isSkipping) = (false, false)
+    } else if !isDump, !reader.isInside {
+      isDump = Self.isOfDump(text)
+    }
+  }
+  private mutating func append(_ statement: StatementReader.RawStatement, to output: inout [UInt8])
+    throws(ScriptRefusal)
+  {
+    guard !statement.hasBackslash, !Self.isCommand(statement.bytes) else { throw .command(inLine: statement.line) }
+    guard let bytes = filtered(statement.bytes), otherDefiners.isEmpty else { return }
     if delimiter != reader.delimiter {
       delimiter = reader.delimiter
       write((output.isEmpty ? [] : [10]) + Array("DELIMITER ".utf8) + delimiter + [10], to: &output)
     }
     write([UInt8](repeating: 10, count: max(0, statement.line - line)), to: &output)
+    if doubleByteSet != reader.doubleByteSet {
+      doubleByteSet = reader.doubleByteSet
+      output += "/*!\\C \(doubleByteSet ?? "utf8mb4") */ ".utf8
+    }
     write(bytes, to: &output)
     output += delimiter
   }
@@ -90,17 +122,22 @@ package struct MySQLScript {
     }
     var head = [first]
     while head.count < 16, let token = tokens.next() { head.append(token) }
-    // A dump that was made without its header comment is recognized by version comments such as `/*!40101 … */`.
-    if tokens.hasCodeComment { isDump = true }
-    if isDump, let database = Self.database(in: head, of: bytes) {
+    if let database = Self.database(in: head, of: bytes) {
       isSkipping = Self.systemDatabases.contains(database)
       if isSkipping, skipped.insert(database).inserted {
         note("skipping the system database '\(database)' of the dump; accounts and privileges are not loaded")
       }
     }
     guard !isSkipping, first.text != "set" || !Self.needsSuper(head.map(\.text).joined()) else { return nil }
-    guard let definer = Self.definer(in: head) else { return bytes }
-    return Array(bytes[..<definer.lowerBound]) + [32] + bytes[definer.upperBound...]
+    guard let clause = Self.definer(in: head), let last = clause.last else { return bytes }
+    let user: MySQLTokens.Token = clause[2]
+    guard user.text == "current_user" || ["root", master].contains(user.name(in: bytes)) else {
+      let account: String = String(decoding: bytes[user.range.lowerBound..<last.range.upperBound], as: UTF8.self)
+      if !otherDefiners.contains(account) { otherDefiners.append(account) }
+      return nil
+    }
+    // Without the clause, the definer is the user of the session.
+    return Array(bytes[..<clause[0].range.lowerBound]) + [32] + bytes[last.range.upperBound...]
   }
 
   /// Returns whether a SET statement, given without spaces, is one that dumps contain and that needs SUPER.
@@ -117,19 +154,16 @@ package struct MySQLScript {
       return nil
     }
     let keywords = ["database", "if", "not", "exists"]
-    guard let name = head.dropFirst().first(where: { !keywords.contains($0.text) }) else { return nil }
-    let written = bytes[name.range]
-    return String(decoding: name.text == "'" ? written.dropFirst().dropLast() : written, as: UTF8.self)
+    return head.dropFirst().first { !keywords.contains($0.text) }?.name(in: bytes)
   }
-  /// Returns the range of the clause in `CREATE [OR REPLACE] [ALGORITHM = …] DEFINER = user[@host]`, or in `ALTER`.
-  private static func definer(in head: [MySQLTokens.Token]) -> Range<Int>? {
+  /// Returns the tokens of the clause in `CREATE [OR REPLACE] [ALGORITHM = …] DEFINER = user[@host]`, or in `ALTER`.
+  private static func definer(in head: [MySQLTokens.Token]) -> [MySQLTokens.Token]? {
     let words = head.map(\.text)
     guard words[0] == "create" || words[0] == "alter" else { return nil }
     var first = words.dropFirst().starts(with: ["or", "replace"]) ? 3 : 1
     if words.dropFirst(first).starts(with: ["algorithm", "="]) { first += 3 }
     guard words.dropFirst(first).starts(with: ["definer", "="]), words.count > first + 4 else { return nil }
     // The user is followed by `@host`, or by the parentheses of `CURRENT_USER()`.
-    let last = first + (["@", "("].contains(words[first + 3]) ? 4 : 2)
-    return head[first].range.lowerBound..<head[last].range.upperBound
+    return Array(head[first...(first + (["@", "("].contains(words[first + 3]) ? 4 : 2))])
   }
 }

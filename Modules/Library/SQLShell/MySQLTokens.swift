@@ -6,11 +6,14 @@ struct MySQLTokens: Sequence, IteratorProtocol {
     /// A word in lowercase, a punctuation character, or `'` for anything in quotes.
     let text: String
     let range: Range<Int>
+
+    /// Returns the token as it was written, without quotes.
+    func name(in bytes: [UInt8]) -> String {
+      String(decoding: text == "'" ? bytes[range].dropFirst().dropLast() : bytes[range], as: UTF8.self)
+    }
   }
   private let bytes: [UInt8]
   private var at = 0
-  /// Whether the text that has been read so far contains the start of a `/*! … */` comment.
-  private(set) var hasCodeComment = false
 
   init(_ bytes: [UInt8]) { self.bytes = bytes }
 
@@ -52,7 +55,6 @@ struct MySQLTokens: Sequence, IteratorProtocol {
       case (47, 42):
         if let end = Self.codeMarker(in: bytes, at: at) {
           at = end
-          hasCodeComment = true
         } else {
           at += 2
           while at < bytes.count, bytes[at] != 42 || byte(at + 1) != 47 { at += 1 }

@@ -15,6 +15,10 @@ package protocol SQLExecutor: AnyObject {
   func run(batch: [String]) -> (done: Int, failure: (any Error)?)
   /// Whether a transaction is open.
   var isInTransaction: Bool { get }
+  /// Whether the session has ended, so that every statement fails until `acceptNewSession` is called.
+  var isSessionLost: Bool { get }
+  /// Lets the next statement run in a new session.
+  func acceptNewSession()
   /// Cancels the running statement with `SQLITE_INTERRUPT`; it is safe to call from a signal handler.
   func interrupt()
   /// Imports a whole SQLite database from a local file into the open one.
@@ -65,6 +69,10 @@ package struct SQLImportReport: Sendable, Equatable {
 }
 
 extension SQLExecutor {
+  /// The default is false, for a session that is never replaced.
+  package var isSessionLost: Bool { false }
+  /// Does nothing.
+  package func acceptNewSession() {}
   /// Reports nothing.
   package func onProgress(_ report: ((String) -> Void)?) {}
   /// Runs each statement separately.

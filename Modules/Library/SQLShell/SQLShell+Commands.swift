@@ -29,9 +29,6 @@ extension SQLShell {
 
     """
 
-  /// Returns the lines of a local file.
-  package static func localFile(_ path: String) throws -> any ShellInput { try FileInput(path) }
-
   /// Runs a shell command, which is a line that begins with a dot or a backslash.
   func run(command line: String) throws {
     let words = try SQLShell.words(line)

@@ -52,12 +52,12 @@ package final class SQLShell {
   ///   - name: The name of the database in the prompt.
   ///   - dialect: The grammar of the statements.
   ///   - isInteractive: Whether to show prompts and to continue after errors.
-  ///   - files: Opens the files that `.read` names.
+  ///   - files: Opens the files that `.read` names, which are local ones by default.
   ///   - output: Receives the results in pieces.
   ///   - errors: Receives one error message, warning or progress report in each call.
   package init(
     _ executor: any SQLExecutor, name: String, dialect: StatementReader.Dialect = .sqlite, isInteractive: Bool = false,
-    files: @escaping (String) throws -> any ShellInput = SQLShell.localFile,
+    files: ((String) throws -> any ShellInput)? = nil,
     output: @escaping (String) -> Void, errors: @escaping (String) -> Void
   ) {
     self.executor = executor
@@ -65,7 +65,7 @@ package final class SQLShell {
     showsChanges = isInteractive
     self.name = name
     self.isInteractive = isInteractive
-    self.files = files
+    self.files = files ?? { try FileInput($0, dialect: dialect) }
     self.output = output
     self.errors = errors
     executor.onProgress { [weak self] in self?.report(progress: $0) }
@@ -81,9 +81,10 @@ package final class SQLShell {
     var reader = StatementReader(dialect)
     var lineNumber = 0
     var batch = Batch()
-    // The shell continues after an error in typed input, or after `.bail off`.
-    var continuesAfterError: Bool { isTyped || !stopsAtErrors }
+    // The shell continues after an error in typed input, or after `.bail off` while the session lasts.
+    var continuesAfterError: Bool { isTyped || !stopsAtErrors && !executor.isSessionLost }
     while !isEnding {
+      if isTyped, executor.isSessionLost { startNewSession(input, &reader) }
       switch input.next(prompt: isTyped ? prompt(reader.isInside) : "") {
       case .interrupted: reader = StatementReader(dialect)
       case .damaged:
@@ -106,6 +107,10 @@ package final class SQLShell {
       case .line(let text):
         lineNumber += 1
         let line = lineNumber == 1 ? ScriptText.withoutMark(text) : text
+        if !reader.isInside, !isTyped, dialect.isDumpHeader(line.utf8) {
+          if run(&batch, file: file) { report(SQLShell.needsClient, line: lineNumber, file: file, text: line) }
+          return false
+        }
         if !reader.isInside, let command = SQLShell.command(line) {
           reader.skipLine()
           guard run(&batch, file: file) || continuesAfterError else { return false }
@@ -117,7 +122,7 @@ package final class SQLShell {
           continue
         }
         reader.add(line)
-        while !isEnding, let statement = reader.next() {
+        while !isEnding, !executor.isSessionLost, let statement = reader.next() {
           if !isTyped, canBatch(statement) {
             batch.statements.append(statement)
             guard batch.isFull else { continue }
@@ -134,6 +139,15 @@ package final class SQLShell {
     return true
   }
   static let notUTF8 = ShellError("the input \(TextFile.refusal), or use .import on the original database")
+  private static let needsClient: ShellError = ShellError(
+    "a dump is loaded by the engine's client; install that, and give `borealis sql` the dump as its only input")
+  /// Tells the user that the session is lost, and drops the input that was meant for it.
+  private func startNewSession(_ input: any ShellInput, _ reader: inout StatementReader) {
+    input.discardPending()
+    reader = StatementReader(dialect)
+    executor.acceptNewSession()
+    note("the next statement runs in a new session, without the settings and temporary tables of the lost one")
+  }
   /// Returns the text of a dot command, or nil for SQL.
   private static func command(_ line: String) -> String? {
     let text = line.drop { $0 == " " || $0 == "\t" }
@@ -163,7 +177,7 @@ package final class SQLShell {
       guard let failure, let failed = rest.popFirst() else { break }
       report(failure, line: failed.line, file: file, text: failed.text)
       isFine = false
-      if stopsAtErrors { break }
+      if stopsAtErrors || executor.isSessionLost { break }
     }
     return isFine
   }

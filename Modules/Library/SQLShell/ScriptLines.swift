@@ -11,10 +11,15 @@ package struct ScriptLines {
   /// The start of the next line, and the position up to which no line end has been found.
   private var (start, scanned) = (0, 0)
   private var isOver = false
+  private let keepsReturns: Bool
 
   /// Creates a splitter with no input.
-  package init() {}
+  ///
+  /// - Parameter dialect: For PostgreSQL, CR LF is kept except in UTF-16, because psql keeps it inside a string.
+  package init(for dialect: StatementReader.Dialect = .sqlite) { keepsReturns = dialect == .postgresql }
 
+  /// Whether the input has begun with a byte-order mark, so that the lines are known to be UTF-8.
+  package var hasMark: Bool { text.hasMark }
   /// Whether the input is in an unsupported encoding; its last line is then invalid UTF-8, and the rest is dropped.
   package var isRefused: Bool { text.isRefused }
 
@@ -63,7 +68,7 @@ package struct ScriptLines {
       return bytes[start...]
     }
     let hasReturn = end > start && bytes[end - 1] == Self.carriageReturn
-    if ending == .unknown { ending = hasReturn ? .returnAndFeed : .feed }
+    if ending == .unknown { ending = hasReturn && (!keepsReturns || text.isUTF16) ? .returnAndFeed : .feed }
     defer { (start, scanned) = (end + 1, end + 1) }
     guard ending == .returnAndFeed, hasReturn else { return bytes[start...end] }
     bytes[end - 1] = Self.feed

@@ -16,6 +16,10 @@ struct ScriptText {
   /// Whether the output has ended with an invalid line, because the rest of the input cannot be converted.
   var isRefused: Bool { encoding == .refused }
 
+  /// Whether the file has begun with a byte-order mark.
+  private(set) var hasMark: Bool = false
+  var isUTF16: Bool { if case .utf16 = encoding { true } else { false } }
+
   /// Converts the next bytes of a file; invalid input yields invalid output.
   mutating func add(_ part: [UInt8], isLast: Bool) -> [UInt8] {
     switch encoding {
@@ -29,12 +33,13 @@ struct ScriptText {
         return []
       }
       rest = []
+      hasMark = TextFile.hasUTF16Mark(head) || head.starts(with: Self.utf8Mark)
       if TextFile.hasUTF16Mark(head) {
         encoding = .utf16(mark: Array(head.prefix(2)))
         return add(Array(head.dropFirst(2)), isLast: isLast)
       }
       encoding = TextFile.beginsWithNUL(head) ? .refused : .utf8
-      return isRefused ? Self.invalidLine : Array(head.dropFirst(head.starts(with: Self.utf8Mark) ? 3 : 0))
+      return isRefused ? Self.invalidLine : Array(head.dropFirst(hasMark ? 3 : 0))
     case .utf16(let mark):
       rest += part
       var count: Int = isLast ? rest.count : rest.count & ~1

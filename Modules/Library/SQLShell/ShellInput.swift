@@ -6,12 +6,16 @@ package protocol ShellInput: AnyObject {
   var hasLine: Bool { get }
   /// Why the input has ended prematurely, or nil if it has not.
   var failure: String? { get }
+  /// Discards what was typed or pasted ahead.
+  func discardPending()
 }
 extension ShellInput {
   /// The default is false, so each statement runs as soon as its line is read.
   package var hasLine: Bool { false }
   /// The default is nil, for input that cannot end prematurely.
   package var failure: String? { nil }
+  /// The default does nothing, for input that is not typed.
+  package func discardPending() {}
 }
 
 /// The result of reading a line.

@@ -22,7 +22,7 @@ package struct StatementReader {
     package var line: Int
     /// Whether it is an INSERT or REPLACE without RETURNING, so that it returns no rows and the shell can batch it.
     var isPlainInsert = false
-    /// Whether it contains a backslash outside quotes, which indicates a psql command.
+    /// Whether it contains a backslash outside quotes, which indicates a command of the engine's client.
     var hasBackslash = false
   }
   private enum Token: Int {
@@ -73,8 +73,15 @@ package struct StatementReader {
 
   /// The text that ends a MySQL statement.
   private(set) var delimiter: [UInt8] = [59]
-  /// Whether a backslash escapes the next byte of a MySQL string, which depends on `sql_mode`.
-  private var hasEscapes = true
+  /// Whether a backslash escapes the next byte of an ordinary string, or nil until a statement has set that.
+  private var hasEscapes: Bool?
+  /// Whether the end of a PostgreSQL string has depended on a setting that the text has not made.
+  private(set) var isAmbiguous: Bool = false
+  /// The character sets in which the second byte of a character can be a backslash or a backtick.
+  private static let doubleByteSets: [String] = ["big5", "cp932", "gb18030", "gbk", "sjis"]
+  /// The character set of the following MySQL statements, and that of the last SET NAMES, if they are such sets.
+  private(set) var doubleByteSet: String?
+  private var namedSet: String?
 
   /// Creates a reader with no input.
   package init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
@@ -100,7 +107,9 @@ package struct StatementReader {
   /// Returns the next complete statement, or nil if more input is needed.
   package mutating func next() -> Statement? {
     guard dialect != .mysql else {
-      return nextMySQL().map { Statement(text: String(decoding: $0.bytes, as: UTF8.self), line: $0.line) }
+      return nextMySQL().map {
+        Statement(text: String(decoding: $0.bytes, as: UTF8.self), line: $0.line, hasBackslash: $0.hasBackslash)
+      }
     }
     while at < bytes.count {
       let isDone = step()
@@ -111,7 +120,7 @@ package struct StatementReader {
   }
   /// Removes and returns the incomplete statement, or nil if only spaces and comments remain.
   package mutating func rest() -> Statement? {
-    let rest = start.map { Statement(text: text($0..<bytes.count), line: startLine) }
+    let rest = start.map { Statement(text: text($0..<bytes.count), line: startLine, hasBackslash: hasBackslash) }
     discard()
     return rest
   }
@@ -143,7 +152,16 @@ package struct StatementReader {
     let statement = Statement(
       text: text(first..<at), line: startLine, isPlainInsert: inserts && !returns, hasBackslash: hasBackslash)
     forgetStatement()
+    if dialect == .postgresql { noteStringSetting(statement.text) }
     return statement
+  }
+  /// Updates `hasEscapes` if a PostgreSQL statement sets `standard_conforming_strings`, as every dump does.
+  private mutating func noteStringSetting(_ statement: String) {
+    guard statement.utf8.count < 100, statement.utf8.first.map({ $0 | 32 }) == UInt8(ascii: "s"),
+      statement.lowercased().contains("standard_conforming_strings"),
+      let match = statement.lowercased().prefixMatch(of: /set\s+standard_conforming_strings\s*(?:=|to)\s*'?(on|off)\b/)
+    else { return }
+    hasEscapes = match.output.1 == "off"
   }
   private func byte(_ index: Int) -> UInt8 { index < bytes.count ? bytes[index] : 0 }
 
@@ -171,6 +189,9 @@ package struct StatementReader {
     case .quoted(let end):
       // A doubled quote needs no special case, because it is read as two adjacent quoted texts.
       let found = bytes[at...].firstIndex(of: end)
+      if dialect == .postgresql, end == 39, hasEscapes == nil, let found, found > at, bytes[found - 1] == 92 {
+        isAmbiguous = true
+      }
       skip((found.map { $0 + 1 } ?? bytes.count) - at)
       if found != nil { quote = .none }
     case .tagged:
@@ -209,7 +230,7 @@ package struct StatementReader {
     case 39, 34,
       96 where dialect == .sqlite, 91 where dialect == .sqlite:
       begin()
-      quote = .quoted(current == 91 ? 93 : current)
+      quote = current == 39 && hasEscapes == true ? .escaped : .quoted(current == 91 ? 93 : current)
       skip(1)
       move(.other)
     case 36 where tag(at) != nil:
@@ -295,21 +316,18 @@ package struct StatementReader {
 // The MySQL dialect, in which the delimiter ends a statement anywhere outside of quotes and comments.
 extension StatementReader {
   /// A statement without its delimiter, whose strings may contain any bytes.
-  typealias RawStatement = (bytes: [UInt8], line: Int)
-
-  /// The statement that has begun and has no delimiter yet.
-  var incomplete: RawStatement? { start.map { (Array(bytes[$0...]), startLine) } }
+  typealias RawStatement = (bytes: [UInt8], line: Int, hasBackslash: Bool)
 
   /// Returns the next complete statement.
   mutating func nextMySQL() -> RawStatement? {
     while at < bytes.count {
       let current = bytes[at]
-      if case .quoted(let end) = quote, end != 96, hasEscapes {
+      if case .quoted(let end) = quote {
         skipString(endingWith: end)
       } else if quote != .none {
         stepInQuote(current)
       } else if current == delimiter[0], bytes[at...].starts(with: delimiter) {
-        let statement: RawStatement? = start.map { (Array(bytes[$0..<at]), startLine) }
+        let statement: RawStatement? = start.map { (Array(bytes[$0..<at]), startLine, hasBackslash) }
         at += delimiter.count
         forgetStatement()
         guard let statement else { continue }
@@ -338,15 +356,30 @@ extension StatementReader {
       at += 1
     default:
       if start == nil, takeDelimiterCommand() { return }
+      // `\N` is NULL, and `\C` only names the character set.
+      if current == 92, !"NC".utf8.contains(byte(at + 1)) { hasBackslash = true }
       begin()
-      at += 1
+      at += isDoubleByte(at) ? 2 : 1
     }
   }
   private mutating func skipString(endingWith end: UInt8) {
     var index = at
-    while index < bytes.count, bytes[index] != end { index += bytes[index] == 92 ? 2 : 1 }
+    let (escapes, hasPairs): (Bool, Bool) = (end != 96 && hasEscapes != false, doubleByteSet != nil)
+    while index < bytes.count, bytes[index] != end {
+      index += escapes && bytes[index] == 92 || hasPairs && isDoubleByte(index) ? 2 : 1
+    }
     if index < bytes.count { quote = .none }
     skip(index + 1 - at)
+  }
+  /// Returns whether a character of two bytes in `doubleByteSet` begins at a position.
+  private func isDoubleByte(_ index: Int) -> Bool {
+    let first: UInt8 = bytes[index]
+    guard first > 0x80, let set = doubleByteSet, byte(index + 1) >= 0x40 else { return false }
+    switch set {
+    case "big5": return (0xA1...0xF9).contains(first)
+    case "sjis", "cp932": return first <= 0x9F || (0xE0...0xFC).contains(first)
+    default: return first < 0xFF
+    }
   }
   /// Consumes a `DELIMITER` command with the rest of its line, and returns false if there is none.
   private mutating func takeDelimiterCommand() -> Bool {
@@ -360,11 +393,16 @@ extension StatementReader {
     at = rest.endIndex
     return true
   }
-  /// Updates `hasEscapes` if the statement sets `sql_mode`, as dumps do around each routine, trigger and event.
+  /// Notes a change of `sql_mode` or of the character set, which dumps make around each definition.
   private mutating func noteMode(_ statement: [UInt8]) {
     var tokens = MySQLTokens(statement)
     guard statement.count < 1000, tokens.next()?.text == "set" else { return }
     let text = String(decoding: statement, as: UTF8.self).lowercased()
     if text.contains(/[\s,.@]sql_mode\s*=/) { hasEscapes = !text.contains("no_backslash_escapes") }
+    guard let name = tokens.next()?.text, name == "names" || name == "character_set_client" else { return }
+    let value: String = tokens.first { $0.text != "=" }?.name(in: statement).lowercased() ?? ""
+    // A dump returns to the character set of its data by assigning a variable.
+    doubleByteSet = text.contains("@saved_cs_client") ? namedSet : Self.doubleByteSets.first { $0 == value }
+    if name == "names" { namedSet = doubleByteSet }
   }
 }

@@ -133,7 +133,7 @@ extension InstanceConnection {
       }
       // Either this is the first call, or the reader now follows a new writer. In the second case, an open transaction
       // is lost, because without `keepsTransactions` the previous attachment no longer serves it.
-      return (nil, state.isLost || state.isInTransaction)
+      return (nil, state.isLost || state.isInTransaction || state.setup?.isIrreplaceable == true)
     }
     if isLost {
       close()

@@ -7,6 +7,10 @@ package struct SessionSetup: Sendable {
 
   package init(_ statements: [String], isPooled: Bool) { (self.statements, self.isPooled) = (statements, isPooled) }
 
+  /// The setup of a connection that is lost with its session, instead of continuing in a new one.
+  package static let irreplaceable: SessionSetup = SessionSetup([], isPooled: false)
+  var isIrreplaceable: Bool { statements.isEmpty && !isPooled }
+
   package static let openTransaction = SQLError(
     .invalidArgument, "the endpoint's setup left a transaction open; remove the statement that begins it")
 }

@@ -28,7 +28,7 @@ struct BorealisTool: AsyncParsableCommand {
         borealis status /tmp/orders
       """,
     version: version,
-    subcommands: [PSQLFeed.self, MySQLFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
+    subcommands: [ScriptFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Monitoring", subcommands: [ConsoleCommand.self, TopCommand.self, LogsCommand.self]),

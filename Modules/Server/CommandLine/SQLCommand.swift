@@ -16,10 +16,13 @@ struct SQLCommand: ParsableCommand {
       stopped, it is started for the duration of the command. If no SQL is given, statements are read from standard \
       input, with a prompt if that is a terminal. An error stops a script with exit code 1.
 
-      On a PostgreSQL cluster, psql handles the interactive prompt, scripts from standard input and backslash \
-      commands, provided that psql is installed and the output format is table. On a MySQL or MariaDB cluster, \
-      the mysql client handles the prompt, scripts and `.read` in the same way. DEFINER clauses, GTID settings and \
-      system databases are then left out, so that the master user can load an ordinary dump.
+      With PostgreSQL, MySQL and MariaDB, the engine's client (psql or mysql) runs the prompt, scripts, files and its \
+      own commands, if it is installed and the output format is table. It loads dumps in every format, without their \
+      GTID settings and system databases. An incomplete dump is an error, and so is a DEFINER other than root or the \
+      master user.
+
+      If the session is lost, as in a failover, a script ends with an error. Ctrl-C at the prompt cancels the running \
+      statement.
 
       With --volume, the command opens a SQLite database on a standalone volume (see `borealis format`).
 
@@ -47,6 +50,11 @@ struct SQLCommand: ParsableCommand {
 
   func validate() throws {
     if (cluster == nil) == (volume == nil) { throw ValidationError("specify either --cluster DIR or --volume DIR") }
+    // Swift has replaced the invalid bytes of such an argument, so other text would be stored.
+    let arguments = UnsafeBufferPointer(start: CommandLine.unsafeArgv, count: Int(CommandLine.argc)).compactMap(\.self)
+    if arguments.contains(where: { String(validatingCString: $0) == nil && sql.contains(String(cString: $0)) }) {
+      throw ValidationError("a statement is not valid UTF-8; convert it with iconv, or put it in a file")
+    }
   }
   func run() throws {
     let succeeded = try cluster.map { try onCluster($0) } ?? volume.map { try onVolume($0) } ?? false
@@ -100,20 +108,18 @@ struct SQLCommand: ParsableCommand {
     let kind = file?.engineKind ?? .standard
     var target = try kind.isServer ? file.flatMap { try ClientTarget($0, in: directory, endpoint: endpoint) } : nil
     // A `--database` that is a path applies only to `--volume`, and is ignored for a cluster.
-    if kind.isServer, let database, !database.hasPrefix("/") {
-      target?.database = database
-      target?.isCSV = mode == .csv
-      guard mode == .table || mode == .csv, let succeeded = try target?.client?.run(sql) else {
-        throw ControlError(
-          """
-          cannot connect to database '\(database)': --database requires an available endpoint, and either psql with \
-          the output format table or csv, or the mysql client with the output format table
-          """)
-      }
-      return succeeded
-    }
+    let named: String? = kind.isServer && database?.hasPrefix("/") == false ? database : nil
+    target?.database = named
+    target?.format = mode
     let client = target?.client
-    if mode == .table, let succeeded = try client?.run(sql) { return succeeded }
+    if let succeeded = try client?.run(sql) { return succeeded }
+    if let named {
+      throw ControlError(
+        """
+        cannot connect to database '\(named)': --database requires an available endpoint, and either psql with \
+        the output format table or csv, or the mysql client with the output format table
+        """)
+    }
     let executor = try ControlExecutor(directory: directory, endpoint: endpoint)
     let name = file?.identifier ?? "cluster"
     return ShellRun.run(
@@ -180,7 +186,8 @@ enum ShellRun {
     if isInteractive { print("\(greeting); enter .help to list the shell commands") }
     let succeeded: Bool
     if sql.isEmpty {
-      succeeded = StandardInput.withInterrupts(of: executor) { shell.run(StandardInput(isInteractive: isInteractive)) }
+      let input: StandardInput = StandardInput(isInteractive: isInteractive, dialect: dialect)
+      succeeded = StandardInput.withInterrupts(of: executor) { shell.run(input) }
     } else {
       succeeded = sql.allSatisfy { shell.run(TextInput($0)) }
     }

@@ -8,13 +8,15 @@ final class StandardInput: ShellInput {
   /// The executor whose statement Ctrl-C cancels; the variable changes only while the signal handler is not installed.
   nonisolated(unsafe) private static var executor: (any SQLExecutor)?
   private let isInteractive: Bool
-  private var lines = ScriptLines()
+  private var lines: ScriptLines
   private var part = [UInt8](repeating: 0, count: 1 << 18)
   private var isAtEnd = false
   /// The read error that has ended the input, if any.
   private(set) var failure: String?
 
-  init(isInteractive: Bool) { self.isInteractive = isInteractive }
+  init(isInteractive: Bool, dialect: StatementReader.Dialect) {
+    (self.isInteractive, lines) = (isInteractive, ScriptLines(for: dialect))
+  }
 
   /// Runs `body`, during which Ctrl-C on a terminal cancels the current statement instead of ending the process.
   static func withInterrupts<T>(of executor: any SQLExecutor, _ body: () -> T) -> T {
@@ -36,6 +38,10 @@ final class StandardInput: ShellInput {
   }
 
   var hasLine: Bool { lines.hasNext }
+  func discardPending() {
+    lines.discard()
+    tcflush(STDIN_FILENO, TCIFLUSH)
+  }
   func next(prompt: String) -> ShellLine {
     if isInteractive { print(prompt, terminator: "") }
     // Flush before blocking, because the sender may wait for the results before it sends more input.

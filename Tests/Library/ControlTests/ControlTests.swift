@@ -236,7 +236,7 @@ struct ControlTests {
     }
   }
 
-  @Test("after a commit of which nobody knows what became there is no transaction: the next statement runs")
+  @Test("after a commit of which nobody knows what became there is no transaction, and no session")
   func unknownCommit() async throws {
     try await withServer { cluster, directory in
       try await cluster.writer.execute("CREATE TABLE t (id INTEGER)")
@@ -244,13 +244,14 @@ struct ControlTests {
         directory,
         [
           sql("BEGIN"), sql("INSERT INTO t VALUES (1)"), ControlRequest("chaos", ["fault": "kill-during-commit"]),
-          sql("COMMIT"), sql("SELECT count(*) FROM t"),
+          sql("COMMIT"), sql("SELECT count(*) FROM t"), sql("SELECT count(*) FROM t"),
         ])
       guard case .error(_, _, let isUnknown, let isOpen) = try #require(answers[3].replies.first) else {
         return #expect(Bool(false), "\(answers[3])")
       }
       #expect(isUnknown && !isOpen)
-      _ = try answers[4].result.get()
+      #expect(throws: ControlError.self) { try answers[4].result.get() }
+      _ = try answers[5].result.get()
     }
   }
 

@@ -4,15 +4,45 @@ import Testing
 
 /// Scripts for the shell as psql takes them.
 @Suite struct PSQLScriptTests {
-  private func translated(_ text: String, owner: String? = nil) -> String {
-    var (lines, script) = (ScriptLines(), PSQLScript(owner: owner))
+  private static let (header, trailer): (String, String) = (
+    "-- PostgreSQL database dump\n", "-- PostgreSQL database dump complete\n"
+  )
+
+  private func translated(_ text: String, folder: String? = nil, key: String? = nil) -> String {
+    var (lines, script) = (ScriptLines(for: .postgresql), PSQLScript(owner: "postgres", folder: folder, key: key))
     lines.add(Array(text.utf8))
     lines.end()
     var out: [UInt8] = []
-    while let line = lines.next() { out += script.translated(line) }
+    while let line = lines.next() {
+      do { out += try script.translated(line) } catch { return "\(error)" }
+    }
     return String(decoding: out, as: UTF8.self)
   }
 
+  @Test(arguments: ["", "COPY t FROM stdin;\n1\n", "DELETE FROM t\n", header + trailer, "SELECT '\n" + trailer])
+  func aTruncatedDumpFails(text: String) {
+    var (lines, script) = (ScriptLines(), PSQLScript(owner: "postgres"))
+    lines.add(Array((Self.header + text).utf8))
+    #expect(throws: ScriptRefusal.self) {
+      while let line = lines.next() { _ = try script.translated(line) }
+      _ = try script.end()
+    }
+  }
+  @Test(arguments: ["\\! id", "SELECT 1 \\g |id", "\\connect `id`", "\\connect a \\! id", "SELECT 1; \\i a", "\\o |id"])
+  func aDumpHasNoCommandsThatRunPrograms(text: String) {
+    #expect(translated(Self.header + text + "\n").contains("line 2 of the dump"))
+    #expect(translated(text + "\n") == text + "\n")
+  }
+  @Test func psqlIsRestrictedThroughoutADump() {
+    let connect: String = #"\connect -reuse-previous=on "dbname='a`b'""#
+    let dump: String = Self.header + "\\restrict theirs\n\\unrestrict theirs\n\(connect)\n" + Self.trailer
+    #expect(
+      translated(dump, key: "k") == "\\restrict k\n\n\n\\unrestrict k \\\\ \(connect) \\\\ \\restrict k\n"
+        + Self.trailer)
+  }
+  @Test func includedFilesAreBesideTheScript() {
+    #expect(translated("\\ir a.sql\n\\ir /b.sql\n\\i c\n", folder: "/d") == "\\i '/d'/a.sql\n\\ir /b.sql\n\\i c\n")
+  }
   @Test func linesWithADotBecomeCommands() {
     #expect(
       translated(".mode csv\n.tables\nSELECT 1;\n  .bail off\n.print \"it's\"\n")
@@ -24,6 +54,7 @@ import Testing
     arguments: [
       "SELECT '\n.tables\n';\n", "COPY t (a) FROM stdin;\n.tables\n'\n\\.\n", "\\copy t from stdin\n.quit\n\\.\n",
       "/* \n.quit\n*/\n", "CREATE FUNCTION f() AS $$\n.help\n$$;\n", "SELECT 1 FROM a\n.b;\n", ".5 + 1\n",
+      "SELECT 'a\r\nb';\r\n", "SELECT '\\';\n.quit\n';\n",
     ])
   func others(text: String) { #expect(translated(text) == text) }
   @Test func commandsOfPsqlEndAStatement() {
@@ -33,8 +64,8 @@ import Testing
   @Test func aDumpOfAWholeServerLeavesItsNewOwnerAlone() {
     let head = "--\n-- PostgreSQL database cluster dump\n--\n"
     let roles = "CREATE ROLE clerk;\nCREATE ROLE postgres;\nALTER ROLE postgres WITH SUPERUSER PASSWORD 'md5';\n"
-    #expect(translated(head + roles, owner: "postgres") == head + "CREATE ROLE clerk;\n\n\n")
-    #expect(translated(roles, owner: "postgres") == roles)
+    #expect(translated(head + roles) == head + "CREATE ROLE clerk;\n\n\n")
+    #expect(translated(roles) == roles)
   }
   @Test(arguments: ["borealisadmin", "\"borealisadmin\""])
   func aDumpOfAWholeServerLeavesTheClustersRoleAlone(name: String) {
@@ -48,7 +79,7 @@ import Testing
 
       """
     let others = "CREATE ROLE borealisadmin_1;\nALTER ROLE postgres SET work_mem TO '8MB';\n"
-    #expect(translated(head + own + others, owner: "postgres") == head + "\n\n\n\n\n" + others)
+    #expect(translated(head + own + others) == head + "\n\n\n\n\n" + others)
   }
   @Test func aDumpThatCleansEndsTheClustersConnections() {
     let (head, drop) = ("-- PostgreSQL database cluster dump\n", "DROP DATABASE shop;\nDROP DATABASE postgres")

@@ -17,42 +17,39 @@
         try dump(words.dropFirst().first, hasData: words[0] == ".dump")
         return true
       }
-      guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
-      func options() throws -> [String] {
-        // The default database may have been dropped, and the client could then not connect with `--database`. This
-        // query returns the name of that database only if it still exists.
-        let query = "SELECT COALESCE(DATABASE(), '')"
-        var database = target.database
-        if database == nil,
-          case .text(let name)? = try ControlExecutor(directory: target.directory, endpoint: target.endpoint)
-            .rows(query).first?.first, !name.isEmpty
-        {
-          database = name
-        }
-        return client.arguments + Self.sessionOptions + ["--comments"] + (database.map { ["--database=\($0)"] } ?? [])
+      guard let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
+      let printsFormat: Bool = target.format == .table
+      if sql.isEmpty, isatty(STDIN_FILENO) != 0 { return printsFormat ? try start(client.path, options(client)) : nil }
+      var script: ClientScript = try ClientScript(sql, .mysql, owner: target.engine.engine.options.superuser)
+      if let command = script.shellCommands.first {
+        guard target.database != nil else { return nil }
+        throw ControlError("'\(command)' cannot be combined with --database; use SQL, such as SHOW TABLES")
       }
-      if sql.isEmpty {
-        if isatty(STDIN_FILENO) != 0 { return try start(client.path, try options()) }
-        guard try ClientInput.isForClient(translates: { _ in false }) else { return nil }
-      } else if sql.count == 1, let path = ClientInput.file(read: sql[0]) {
-        try ClientInput.take(file: path)
-      } else if target.database != nil {
-        if let command = sql.first(where: { $0.hasPrefix(".") }) {
-          throw ControlError("'\(command)' cannot be combined with --database; use SQL, such as SHOW TABLES")
-        }
-        try ClientInput.take(text: sql.joined(separator: "\n;\n") + "\n")
-      } else {
-        return nil
+      guard script.isDump || printsFormat && (script.needsClient || target.database != nil) else { return nil }
+      try script.survey()
+      var arguments: [String] = try options(client) + ["--table", "--unbuffered"]
+      // This option turns the client's commands off, and lets the statements contain any bytes.
+      if script.isOnlyDumps { arguments.append("--binary-mode") }
+      if client.isMariaDB { arguments.append("--abort-source-on-error") }
+      try prepareEnvironment()
+      return try script.feed { try start(client.path, arguments) }
+    }
+    private func options(_ client: MySQLProgram) throws -> [String] {
+      var database: String? = target.database
+      // The default database may have been dropped, and the client could then not connect with `--database`. This
+      // query returns the name of that database only if it still exists.
+      if database == nil,
+        case .text(let name)? = try ControlExecutor(directory: target.directory, endpoint: target.endpoint)
+          .rows("SELECT COALESCE(DATABASE(), '')").first?.first, !name.isEmpty
+      {
+        database = name
       }
-      let arguments = try options() + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]
-      try providePassword()
-      let feed = try ClientInput.translate(with: [MySQLFeed.name])
-      // If the connection is lost, `--skip-reconnect` makes the client fail. It would otherwise run the rest of the
-      // script on a new connection, without the script's transaction and session settings.
-      guard try start(client.path, arguments) else {
-        return false
-      }
-      return ClientInput.finish(feed)
+      // By default, the client repeats a statement in a new session if its own was lost, even at the prompt.
+      return login(client) + ["--comments", "--skip-reconnect"] + (database.map { ["--database=\($0)"] } ?? [])
+    }
+    private func login(_ program: MySQLProgram) -> [String] {
+      program.arguments + Self.sessionOptions
+        + (target.isTunneled && !program.isMariaDB ? ["--ssl-mode=VERIFY_CA"] : [])
     }
 
     func dump(_ table: String?, hasData: Bool) throws {
@@ -61,7 +58,7 @@
           "neither mysqldump nor mariadb-dump is installed; install the \(target.engine.kind.title) client programs")
       }
       var options =
-        program.arguments + Self.sessionOptions + ["--single-transaction", "--no-tablespaces", "--hex-blob"]
+        login(program) + ["--single-transaction", "--no-tablespaces", "--hex-blob"]
       if !program.isMariaDB { options += ["--set-gtid-purged=OFF", "--column-statistics=0"] }
       if !hasData { options += ["--no-data", "--compact"] }
       if table == nil { options += ["--routines", "--events"] }
@@ -79,11 +76,13 @@
       return words.count <= 2 && [".dump", ".schema"].contains(words[0]) ? words : nil
     }
     /// Passes the cluster's stored password to the client programs, unless the user has set `MYSQL_PWD`.
-    private func providePassword() throws {
+    private func prepareEnvironment() throws {
+      // MySQL's programs read the option file ~/.mylogin.cnf in spite of `--no-defaults`.
+      setenv("MYSQL_TEST_LOGIN_FILE", target.directory + "/no-login-file", 1)
       if getenv("MYSQL_PWD") == nil { setenv("MYSQL_PWD", try target.engine.password(), 1) }
     }
     private func start(_ program: String, _ arguments: [String]) throws -> Bool {
-      try providePassword()
+      try prepareEnvironment()
       return try ForegroundProcess(program, arguments).wait()
     }
   }

@@ -30,33 +30,44 @@ struct PSQL: DatabaseClient {
   /// - Returns: Whether it succeeded, or nil if psql is not installed or `SQLShell` should run the input.
   func run(_ sql: [String]) throws -> Bool? {
     guard let program = program("psql") else { return nil }
-    if sql.isEmpty {
-      if isatty(STDIN_FILENO) != 0 { return try start(program, [promptTarget(program)]) }
-      guard try ClientInput.isForClient(translates: PSQLScript.hasCommand(for:)) else { return nil }
-    } else if sql.count == 1, let path = ClientInput.file(read: sql[0]) {
-      try ClientInput.take(file: path)
-    } else if sql.contains(where: PSQLScript.copiesFromInput) {
-      // The statements are passed as arguments, because standard input has the data for `COPY … FROM stdin`.
-      return try start(program, [ownTarget()] + scriptOptions + sql.flatMap { ["-c", $0] })
-    } else if target.database != nil || sql.contains(where: PSQLScript.isNeeded) {
-      try ClientInput.take(text: sql.joined(separator: "\n;\n") + "\n")
-    } else {
-      return nil
+    let printsFormat: Bool = target.format == .table || target.format == .csv && target.database != nil
+    if sql.isEmpty, isatty(STDIN_FILENO) != 0 {
+      return printsFormat ? try start(program, [promptTarget(program)]) : nil
     }
-    let own = try ownTarget()
-    _ = try ClientInput.translate(with: [PSQLFeed.name, engine.engine.options.superuser])
-    return try start(program, [own] + scriptOptions)
+    var script: ClientScript = try ClientScript(sql, .postgresql, owner: engine.engine.options.superuser)
+    let copiesInput: Bool = sql.contains(where: PSQLScript.copiesFromInput) && !script.isDump
+    guard script.isDump || printsFormat && (copiesInput || script.needsClient || target.database != nil && !sql.isEmpty)
+    else { return nil }
+    try script.survey()
+    let arguments: [String] = [try ownTarget()] + scriptOptions
+    // Without a terminal, psql would take the text to have the encoding of the database.
+    if script.isUnicode || script.mayBeUTF8 { setenv("PGCLIENTENCODING", "UTF8", script.isUnicode ? 1 : 0) }
+    // The statements are passed as arguments if standard input has the data for `COPY … FROM stdin`.
+    if copiesInput { return try start(program, arguments + sql.flatMap { ["-c", $0] }) }
+    if let path = script.unchangedFile { return try start(program, arguments + ["-f", path]) }
+    // With `-f -`, an error names its line.
+    return try script.feed(restricts: canRestrict(program)) {
+      try start(program, arguments + (script.hasLines ? ["-f", "-"] : []))
+    }
+  }
+  /// Returns whether psql has the command `\restrict`, which its minor releases have had since August 2025.
+  private func canRestrict(_ psql: String) -> Bool {
+    let help: Program = Program.inheriting(psql, ["--help=commands"])
+    let lines: [String]? = try? ChildProcess.run(help, milliseconds: 60_000, failing: SystemError.self)
+    return lines?.contains { $0.contains("\\restrict") } ?? false
   }
   /// The options that make psql behave like `SQLShell`: it hides command tags, shows NULL, and stops at the first
   /// error.
   private var scriptOptions: [String] {
-    ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "pager=off"] + (target.isCSV ? ["--csv"] : ["-P", "null=[null]"])
+    ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "pager=off"]
+      + (target.format == .csv ? ["--csv"] : ["-P", "null=[null]"])
   }
   /// The connection string of the endpoint.
   ///
   /// An appended `dbname` overrides an earlier one, because libpq uses the last value of a key.
   private var endpointTarget: String {
-    engine.libpqTarget([target.address]) + (target.database.map { " dbname=\(ConnectionTarget.quoted($0))" } ?? "")
+    engine.libpqTarget([target.address]) + (target.isTunneled ? " sslmode=verify-ca" : "")
+      + (target.database.map { " dbname=\(ConnectionTarget.quoted($0))" } ?? "")
   }
   private func start(_ program: String, _ arguments: [String]) throws -> Bool {
     try ForegroundProcess(program, arguments).wait()
@@ -70,9 +81,12 @@ struct PSQL: DatabaseClient {
   /// The socket admits the cluster's operating system user as the superuser without a password. It therefore works even
   /// if a user or the script has changed the password.
   private func ownTarget() throws -> String {
-    // In a multi-host cluster, the instance may be on another machine, so the endpoint and the password must be used.
-    if engine.isOfHost {
-      setenv("PGPASSWORD", try engine.password(), 0)
+    // The user may have set these variables for other servers. They could redirect the connection, or require an
+    // authentication method that the server does not use.
+    for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
+    // If the instance may be on another machine, the address and the password must be used.
+    if engine.isOfHost || target.isTunneled {
+      setenv("PGPASSWORD", try engine.password(), target.isTunneled ? 1 : 0)
       return endpointTarget
     }
     let query = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
@@ -83,9 +97,6 @@ struct PSQL: DatabaseClient {
           + "connect over TCP instead: \(target.line)"
       )
     }
-    // The user may have set these variables for other servers. They could redirect the connection, or require an
-    // authentication method that the socket does not use.
-    for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
     // The appended host and port override those of the endpoint.
     return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
   }
@@ -93,6 +104,7 @@ struct PSQL: DatabaseClient {
   ///
   /// The endpoint is preferred if it accepts a known password, because psql can then reconnect after a failover.
   private func promptTarget(_ psql: String) throws -> String {
+    if target.isTunneled { return try ownTarget() }
     let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
     for password in [try? engine.password(), given].compactMap({ $0 }) {
       let trial = Program.inheriting(psql, [endpointTarget, "-X", "-w", "-c", ""], adding: ["PGPASSWORD=" + password])

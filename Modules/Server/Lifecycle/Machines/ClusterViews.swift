@@ -93,6 +93,8 @@ final class ClusterViews: Sendable {
   }
   private func forward(_ line: String, to id: String) throws -> [String] {
     guard let host = leadHost(of: id) else { throw ControlError("no instance of the cluster is running yet") }
+    // A client that connects may go on to log in at the server, with the password and the certificate that are copied.
+    if line.utf8.count < 1000, line.contains(#""command":"connect""#) { mirror(id, unlessWithin: .seconds(1)) }
     guard case .lines(let lines) = try fleet.reports.ask(host.machine, .control(host: host.name, line: line)) else {
       throw ControlError("machine \(host.machine) has sent an unexpected reply")
     }
