@@ -47,6 +47,8 @@ public struct Backup: ClusterPart {
   /// It is called when a writer starts and when the cluster stops, and may block. A cluster directory saves these
   /// values for commands that use the backup while the cluster is not running.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
+  /// Receives the last LSN of the volume before a writer or an archiver uses it, and returns a reason to refuse that.
+  package var objection: (@Sendable (_ end: LSN) async -> String?)?
   /// Lets tests change settings of the archiver that have no public option.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
@@ -82,6 +84,7 @@ extension ClusterConfiguration {
       engine: engine, window: backup.window, interval: backup.interval)
     (settings.isOn, settings.copiesSource, settings.onPosition) = (backup.isOn, backup.place != nil, backup.onPosition)
     settings.scrubSchedule.withLock { $0 = ScrubSchedule(days: backup.scrubDays) }
+    settings.objection = backup.objection
     backup.adjust(&settings)
     return settings
   }

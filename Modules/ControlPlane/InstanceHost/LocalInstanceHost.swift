@@ -90,6 +90,11 @@ package final class LocalInstanceHost: InstanceHost {
     new.onEvent { [notify] in notify(.volume($0)) }
     let archiver = LogArchiverHost(
       new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.event($0)) })
+    // The archiver is created first, so that the nodes keep the unarchived log meanwhile.
+    if let reason = await archiving.objection?(new.vdl) {
+      await onThread { new.close() }
+      throw .backup(BackupError(.refused, reason))
+    }
     let former = state.withLock { state in
       defer { (state.writer, state.archiver) = (new, archiver) }
       return state.archiver

@@ -93,6 +93,7 @@ package final class RestoreTarget {
   /// Moves the cluster into the directory; durable on return.
   package func commit() throws {
     let last = "cluster.json"
+    try DirectoryIdentity(of: path).save(in: staging)
     let listed = Files.names(in: staging)
     // `Files.names` returns no names on an error. Without this check, `cluster.json` would be moved without the volume.
     guard listed.contains(last) else { throw ControlError("cannot list the files in \(staging); try again") }

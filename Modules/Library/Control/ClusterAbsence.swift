@@ -6,10 +6,12 @@ import BorealisSystem
 enum ClusterAbsence {
   /// Returns the error for a failed connection to the control socket of a directory.
   static func error(_ directory: String, _ failure: ControlError) -> ControlError {
+    let part: ServicePart? = ServicePart(of: directory)
     var status = stat()
     guard stat(directory, &status) == 0 else {
       let code = errno
       switch code {
+      case ENOENT where part == .standIn: return ControlError(ServicePart.standIn.explanation(for: directory))
       case ENOENT: return ControlError("the directory \(directory) does not exist; check the path")
       case ENOTDIR: return ControlError("\(directory) is below a file, not a directory; check the path")
       default: return ControlError("\(directory) cannot be accessed: \(String(cString: strerror(code)))")
@@ -26,6 +28,7 @@ enum ClusterAbsence {
           ? "\(directory) is not accessible to its owner: \(String(cString: strerror(failure.systemCode)))"
           : "\(directory) belongs to user \(owner), so only \(owner) can inspect or change a cluster in it")
     }
+    if part == .standIn { return ControlError(ServicePart.standIn.explanation(for: directory), .notRunning) }
     let state = ClusterLease.state(of: directory)
     // The directory's lock is checked before `cluster.json`, because a new cluster takes the lock before it writes that
     // file.
@@ -37,6 +40,10 @@ enum ClusterAbsence {
     }
     guard access(ClusterFile.path(in: directory), F_OK) == 0 else {
       return ControlError("\(directory) holds no cluster; check the path")
+    }
+    if let part {
+      return ControlError(
+        "the cluster does not run; \(part.explanation(for: directory))", state == .none ? .notRunning : .killed)
     }
     let word = ShellWord.quoted(directory)
     let start = "`borealis \((try? ClusterFile.load(from: directory))?.host == nil ? "up" : "host") \(word)` starts it"

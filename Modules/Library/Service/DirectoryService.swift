@@ -14,6 +14,7 @@ package struct DirectoryService: Sendable {
   /// Prints progress and events; nil inside a Swift program, whose output and signal handlers must not be affected.
   private let terminal: TerminalReport?
   private let stopping = StopSignal(catchingSignals: false)
+  private let identity: IdentityGuard
   /// The configuration of a Swift program, which supplies the parts that `cluster.json` cannot describe.
   var program: ProgramConfiguration?
   /// Whether every line of the servers' logs is printed, instead of only the failures.
@@ -30,12 +31,15 @@ package struct DirectoryService: Sendable {
   package var slowQueryTime = Duration.seconds(1)
   /// True if this process relays the endpoints' connections, false if the kernel forwards them, and nil for automatic.
   package var isRelayed: Bool?
+  /// Whether the caller may be the service to which the directory belongs.
+  package var isUnattended: Bool = false
   /// The source of a standby cluster, which `borealis up` has resolved and checked.
   package var standby: StandbySetup = StandbySetup()
 
   /// Creates the service without starting it; in the foreground, it prints what happens and stops on a signal.
   package init(_ directory: String, isInForeground: Bool) {
     self.directory = directory
+    identity = IdentityGuard(directory)
     terminal = isInForeground ? TerminalReport(directory) : nil
   }
 
@@ -72,9 +76,11 @@ package struct DirectoryService: Sendable {
   /// Keeps the directory and its shared storage locked while the cluster runs.
   private func run(_ describe: @escaping @Sendable () throws -> ClusterFile, onRunning: Listener) async throws {
     terminal?.prepareProcess()
+    try await onThread(throwing: { try identity.checkIsNotOfService(isUnattended: isUnattended) })
     try ClusterDirectory.prepare(directory)
     OpenFileLimit.raise()
     let lease = try await LeaseAcquisition.take(directory, unless: stopping)
+    try await onThread(throwing: { try identity.check(.unattendedStart) })
     let shared = try await SharedDirectory.take(directory, requested: storage)
     // Until here, a signal may end the process at once, because nothing has to be stopped.
     if terminal != nil { stopping.catchSignals() }
@@ -92,7 +98,7 @@ package struct DirectoryService: Sendable {
     if !keepsMark { lease.clear() }
     let takeover = shared?.takeover
     await shared?.end()
-    if let error = takeover ?? failure { throw error }
+    if let error = takeover ?? identity.refusal ?? failure { throw error }
   }
   private func checked(_ file: ClusterFile) throws -> ClusterFile {
     try LeaseAcquisition.checkCopy(directory, file)
@@ -127,6 +133,7 @@ package struct DirectoryService: Sendable {
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
     let fileWriter = ClusterFileWriter(file, directory: directory, shared: shared)
     if file.isBegun == true { try await fileWriter.make() }
+    configuration.backup = await onThread { [backup = configuration.backup] in identity.protecting(backup, of: file) }
     // From now on, the control socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
     defer { start.finish() }
@@ -229,8 +236,12 @@ package struct DirectoryService: Sendable {
       let status = if let host = deployment.host { await host.status() } else { await cluster.status() }
       await terminal.started(hooks.onStatus(status), file, definition.engine, nameServer: listeners?.nameServer)
     }
+    let watch = Task {
+      if await identity.waitForSuccessor(of: file, cluster.configuration.backup) { stopping.raise() }
+    }
     onRunning(deployment, management)
     await stopping.wait()
+    watch.cancel()
     server.beginStop()
     sampling.cancel()
     await deployment.host?.handOverBeforeStopping()

@@ -74,7 +74,7 @@ struct BorealisTool: AsyncParsableCommand {
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,
-    AtCommand.self, DetachCommand.self, SalvageCommand.self, ExportCommand.self,
+    AtCommand.self, DetachCommand.self, SalvageCommand.self, ClaimCommand.self, ExportCommand.self,
   ]
   private static let volumes: [any ParsableCommand.Type] = [
     FormatCommand.self, FileSystemCommand.self, MountCommand.self,

@@ -56,6 +56,7 @@ struct MountedDirectory {
   let copies: Int
 
   init(_ directory: String, format: Bool = false) throws {
+    try IdentityGuard(directory).check(.volume)
     let file = try ClusterFile.load(from: directory)
     let metadata = try FileMetadataStore(directory: directory).load()
     if !format, metadata == nil, file?.storage == nil, file?.nodes == nil {

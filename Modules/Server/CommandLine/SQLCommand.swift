@@ -132,6 +132,8 @@ struct SQLCommand: ParsableCommand {
       throw ControlError(
         "\(directory) does not contain a cluster; check the path, or create a cluster with `borealis up`")
     }
+    let identity: IdentityGuard = IdentityGuard(directory)
+    try identity.check(.start)
     guard !file.engineKind.isServer else {
       throw ControlError(
         "the cluster in \(directory) does not run; start it with: borealis up \(ShellWord.quoted(directory))",
@@ -139,6 +141,7 @@ struct SQLCommand: ParsableCommand {
     }
     try ClusterDirectory.prepare(directory)
     var configuration = try file.configuration(in: directory)
+    configuration.backup = identity.protecting(configuration.backup, of: file)
     file.addSpool(to: &configuration, in: directory)
     let cluster = try wait { [configuration] in try await Cluster.start(configuration) }
     defer { try? wait { await cluster.stop() } }

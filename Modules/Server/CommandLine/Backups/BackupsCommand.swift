@@ -178,6 +178,7 @@ struct BackupsCommand: ParsableCommand {
     @Argument(help: "The name of the hold, as listed by `borealis backups`.") var hold: String
 
     func run() throws {
+      try IdentityGuard(source.source).check(.backup)
       let (opened, hold) = (try source.open(), hold)
       try wait { try await opened.history.release(hold: hold, sources: opened.places.places) }
       print("hold \(hold) was released")
@@ -208,6 +209,7 @@ struct SnapshotCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
 
     func run() throws {
+      try IdentityGuard(source.source).check(.backup)
       let (moment, name) = (try PointInTime.echoing(at), name)
       let opened = try source.open(for: moment)
       let point = try opened.resolve(moment)
@@ -284,6 +286,7 @@ struct SnapshotCommand: ParsableCommand {
     @Argument(help: "The name of the snapshot.") var name: String
 
     func run() throws {
+      try IdentityGuard(source.source).check(.backup)
       let (opened, name) = (try source.open(), name)
       try wait { try await opened.history.deleteSnapshot(name, sources: opened.places.places) }
       print("snapshot \(name) was deleted")

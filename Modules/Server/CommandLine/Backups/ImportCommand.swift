@@ -13,7 +13,7 @@ struct ImportCommand: ParsableCommand {
     discussion: """
       Run this command on a machine of the service. All its machines must reach the source's backup and key under the \
       same names. The result is a move if the source was stopped in order and the backup has its last commit, and \
-      otherwise a copy.
+      otherwise a copy. After a move, the source no longer starts, unless you run `borealis claim`.
 
       The new cluster accepts connections while it copies its pages. The command ends when nothing depends on the \
       source any more. The import continues if you interrupt the command, and repeating the command follows it again.
@@ -69,16 +69,19 @@ struct ImportCommand: ParsableCommand {
   func run() throws {
     let (service, password): (TransferClient, String) = (try TransferClient(directory: directory), try password())
     let moment: PointInTime? = try to.map(PointInTime.echoing)
-    let found: ImportSource = try ImportSource(source.open(for: moment ?? .latest), at: moment, stop: stop())
+    let opened: BackupSource = try source.open(for: moment ?? .latest)
+    let found: ImportSource = try ImportSource(opened, at: moment, stop: stop())
     let commit: RestorePoint = RestorePoint(lsn: LSN(found.backup.lsn), time: found.backup.time)
     if move, let doubt = found.doubt {
       throw ControlError(
         "this would not be a move, because \(doubt). Start the source if it does not run, stop it in order, and specify "
           + "its directory or --stop-record; or omit --move to import a copy as of \(commit)")
     }
+    let moved: Predecessor? = found.doubt == nil ? Predecessor(opened, namedAs: source.source) : nil
+    try moved?.check()
     say(
       found.doubt.map { "importing a copy as of \(commit); this is not a move, because \($0)" }
-        ?? "moving the cluster: the backup has its last commit (\(commit)). Do not start the source again")
+        ?? "moving the cluster: the backup has its last commit (\(commit))")
 
     var (last, hasContinued): (ImportProgress?, Bool) = (nil, false)
     func checkSource() {
@@ -88,7 +91,11 @@ struct ImportCommand: ParsableCommand {
         printToStderr("warning: the source has been started again; stop it, or stop using the new cluster")
       }
     }
-    try service.perform(order(for: found, password: password)) { progress in
+    try service.perform(order(for: found, password: password)) {
+      moved?.withdraw()
+    } onProgress: { progress in
+      // The first report shows that the service has accepted the import.
+      if last == nil, let warning = moved?.record(succession) { printToStderr(warning) }
       if last?.endpoint == nil, let endpoint = progress.endpoint {
         say("cluster \(identifier) accepts connections at \(endpoint)")
         checkSource()
@@ -109,6 +116,11 @@ struct ImportCommand: ParsableCommand {
     }
     let result: String = found.doubt == nil ? "was moved with its last commit" : "is a copy as of \(commit)"
     say("cluster \(identifier) \(result), and no longer needs the source")
+  }
+
+  private var succession: Succession {
+    let place: String = "the cluster \(identifier) of the service in \(DirectoryIdentity.resolved(directory))"
+    return Succession(.moved, by: place, at: SystemClock.wallClock)
   }
 
   /// Prints a line at once, because a script may wait for it.

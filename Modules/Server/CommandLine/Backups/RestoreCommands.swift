@@ -12,8 +12,8 @@ struct RestoreCommand: ParsableCommand {
     commandName: "restore", abstract: "Restore a backup to a new cluster (point-in-time recovery).",
     discussion: """
       You can restore any commit within the retention period, or a snapshot. The new cluster gets the original's \
-      parameters, instances, endpoints and scaling, and the command prints what differs. The source is not modified, \
-      and read-only access to it is sufficient. Start the new cluster with `borealis up`.
+      parameters, instances, endpoints and scaling, and the command prints what differs. Read-only access to the \
+      source is sufficient. Start the new cluster with `borealis up`.
 
       Examples:
         borealis restore /srv/orders /srv/restored --to '10 min ago'
@@ -33,7 +33,7 @@ struct RestoreCommand: ParsableCommand {
       help: """
         Take the place of the original cluster, which must be stopped: keep its name, ports, passwords, certificate \
         authority, archiving and backup settings, so that clients need no change. Replication with outside servers \
-        ends.
+        ends, and the original no longer starts.
         """)
     var replace = false
     @Option(
@@ -154,6 +154,8 @@ private struct NewCluster {
   let directory: String
   let moment: PointInTime
   let source: BackupSource
+  /// The source as the user has named it.
+  let sourceName: String
   let manifest: HistoryManifest
   var definition: BackupDefinition?
   var lost: LostCommitFiles?
@@ -161,7 +163,7 @@ private struct NewCluster {
   init(in given: String, from options: SourceOptions, at written: String) throws {
     (directory, moment) = (RestoreTarget.resolved(given), try PointInTime.echoing(written))
     try RestoreTarget.checkIsEmpty(directory)
-    source = try options.open(for: moment)
+    (source, sourceName) = (try options.open(for: moment), options.source)
     (manifest, definition) = (try source.manifest(), try source.definition())
   }
 
@@ -179,6 +181,8 @@ private struct NewCluster {
     (file.engine, file.key) = (manifest.engine, try KeyName.ofCopy(options.key, of: source))
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)
     try file.apply(backup.assignments + options.others.set, in: directory)
+    let replaced: Predecessor? = isReplacement ? Predecessor(source, namedAs: sourceName) : nil
+    try replaced?.check()
     if isReplacement { try source.checkOriginalIsStopped(before: file) }
     let point = try source.resolve(moment)
     if let lost, point.commit.lsn != lost.after {
@@ -189,6 +193,7 @@ private struct NewCluster {
     let (_, rejection) = try source.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, storage: try options.address(),
       replacing: isReplacement ? definition : nil, adding: lost)
+    if let warning = replaced?.record(Succession(.replaced, byDirectory: directory)) { printToStderr(warning) }
     if let lost { print("applied the lost commits up to LSN \(lost.last)") }
     let (word, address) = (ShellWord.quoted(directory), source.history.place.address)
     print("created \(file.identifier) in \(directory) from \(point.described); start it with `borealis up \(word)`")
@@ -207,10 +212,7 @@ private struct NewCluster {
 
   private func describe(_ file: ClusterFile, isReplacement: Bool, _ rejection: BackupSinkError?) throws {
     try NewClusterReport.print(file, in: directory, original: definition, isReplacement: isReplacement)
-    if isReplacement {
-      print("Do not start the original again: both clusters would act as '\(file.identifier)'.")
-      print("If its files still exist, keep them until the new cluster has copied all pages.")
-    }
+    if isReplacement { print("If the original's files exist, keep them until the new cluster has copied all pages.") }
     guard let rejection else { return }
     fflush(nil)
     printToStderr(

@@ -15,8 +15,9 @@ struct SalvageCommand: ParsableCommand {
       the pages and logs of all storage nodes in and below the directory, including outdated ones, and names the last \
       commit that the new cluster contains. Later commits may be missing, even if they were acknowledged.
 
-      Stop the cluster first. The directory is only read, so it can be a copy or be mounted read-only. For several \
-      machines, copy their node directories and one cluster.json into one directory.
+      Stop the cluster first. The storage nodes are only read, so the directory can be a copy or be mounted \
+      read-only. For several machines, copy their node directories and one cluster.json into one directory. The \
+      original no longer starts afterwards, unless you run `borealis claim`.
 
       Example:
         borealis salvage /srv/orders /srv/salvaged
@@ -41,6 +42,8 @@ struct SalvageCommand: ParsableCommand {
   @OptionGroup var moved: MovedSourceOptions
   @OptionGroup(title: "Backup options") var backup: BackupOptions
 
+  private typealias Archived = (point: ArchivedPoint, history: BackupHistory)
+
   func run() throws {
     let path: String = RestoreTarget.resolved(newDirectory)
     try checkIsOutsideSource(path)
@@ -59,11 +62,17 @@ struct SalvageCommand: ParsableCommand {
       target.discard()
       throw error
     }
+    let archived: Archived? = source.lastArchivedCommit(of: state)
+    var succession: Succession = Succession(.salvaged, byDirectory: path)
+    succession.lsn = archived?.point.commit.lsn.value
+    if let warning = Predecessor(salvaging: source, history: archived?.history).record(succession) {
+      printToStderr(warning)
+    }
     print(
       "created \(file.identifier) in \(path) from the storage nodes "
         + "\(source.nodes.map(\.description).joined(separator: ", ")); start it with "
         + "`borealis up \(ShellWord.quoted(path))`")
-    for line in findings(state, source) { print(line) }
+    for line in findings(state, source, archived) { print(line) }
     if file.engineKind.isServer { print("Its first start ends any replication with outside servers.") }
     try NewClusterReport.print(file, in: path, original: definition, isReplacement: false)
   }
@@ -141,7 +150,7 @@ struct SalvageCommand: ParsableCommand {
   }
 
   /// Returns sentences that say which commits the new cluster has, and where later ones may be found.
-  private func findings(_ state: SalvagedState, _ source: SalvageSource) -> [String] {
+  private func findings(_ state: SalvagedState, _ source: SalvageSource, _ archived: Archived?) -> [String] {
     var lines: [String] = [
       "The last commit that it contains is \(describe(state)).",
       "Later commits may be missing, even if they were acknowledged.",
@@ -160,7 +169,7 @@ struct SalvageCommand: ParsableCommand {
     {
       lines.append("With --allow-unproven, it would reach LSN \(later), which the disks cannot confirm.")
     }
-    if let (point, history) = source.lastArchivedCommit(of: state), point.commit.lsn > state.commit {
+    if let (point, history) = archived, point.commit.lsn > state.commit {
       lines.append("The backup has a newer commit (\(point.described)); restore it with \(restoreCommand(history)).")
     }
     return lines

@@ -69,6 +69,7 @@ struct BacktrackCommand: ParsableCommand {
   }
 
   private func replace(_ unfinished: String) throws {
+    try IdentityGuard(directory).check(.backup)
     let all = try BackupSource.all(directory, named: nil, sources: []) { printToStderr($0) }
     // A destination can have the backups of several clusters.
     let owner = all.dropFirst().first { (try? $0.summary())?.holds.contains { $0.name == unfinished } == true }

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisLifecycle
 import BorealisMount
 import BorealisParsing
 import BorealisService
@@ -24,7 +25,7 @@ struct StatusCommand: ParsableCommand {
   @Flag(help: "Refresh the status every second until you press Ctrl-C.") var watch = false
 
   func run() throws {
-    let client = try ControlClient(directory: directory)
+    let client = try connect()
     repeat {
       try client.ask(ControlRequest(.status), within: 2 * ControlClient.timeoutSeconds) { reply in
         guard case .status(let status) = reply else { return }
@@ -41,6 +42,16 @@ struct StatusCommand: ParsableCommand {
       fflush(nil)
       if watch { Thread.sleep(forTimeInterval: 1) }
     } while watch
+  }
+  /// Connects to the cluster; for one of a service on several machines, an error names the machine that can answer.
+  private func connect() throws(ControlError) -> ControlClient {
+    do { return try ControlClient(directory: directory) } catch {
+      guard ServicePart(of: directory) == .standIn,
+        let service = try? LeaderClient(directory: ServicePart.service(of: directory))?.status(),
+        let leader = service.machines.first(where: \.isLeader)?.record
+      else { throw error }
+      throw ControlError("the leader is machine \(leader.name) (\(leader.address)); \(error)", error.reason)
+    }
   }
 }
 

@@ -43,6 +43,7 @@ struct DeclareLostCommand: ParsableCommand {
     var file = try ClusterFile.existing(in: directory)
     // The files of new nodes and of the metadata must belong to the user who runs the cluster.
     if file.host == nil { try ClusterDirectory.prepare(directory) }
+    try IdentityGuard(directory).check(.volume)
     try confirm()
     var (fleet, policy) = try open(file)
     defer { fleet.stop() }

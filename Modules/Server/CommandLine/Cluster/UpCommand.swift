@@ -53,6 +53,7 @@ struct UpCommand: AsyncParsableCommand {
   var existing = false
 
   func run() async throws {
+    try await onThread(throwing: { try IdentityGuard(directory).checkIsNotOfService(isUnattended: existing) })
     guard !existing || Files.exists(ClusterFile.path(in: directory)) else {
       throw ControlError(
         """
@@ -67,7 +68,7 @@ struct UpCommand: AsyncParsableCommand {
       try standby.complete(&first, in: directory)
       return first
     })
-    try await options.run(in: directory, regions: regions, standby: standby.setup)
+    try await options.run(in: directory, regions: regions, standby: standby.setup, isUnattended: existing)
   }
 }
 
@@ -102,16 +103,18 @@ struct ServiceOptions: ParsableArguments {
 
   /// Runs the cluster until it is stopped.
   ///
+  /// A service starts its clusters with `--existing`, which sets `isUnattended`.
+  ///
   /// - Parameter asHost: Adds the settings of a host to the cluster file; nil for `borealis up`.
   func run(
     in directory: String, regions: RegionOptions? = nil, standby: StandbySetup = StandbySetup(),
-    asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
+    isUnattended: Bool = false, asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
   ) async throws {
     let assignments =
       try backup.assignments + capacity.assignments + protection.assignments + features.assignments()
       + [Assignment("serverNames", names.serverNames, from: "--server-names")] + others.set
     var service = DirectoryService(directory, isInForeground: true)
-    service.showsServerLog = verbose
+    (service.showsServerLog, service.isUnattended) = (verbose, isUnattended)
     (service.tracePath, service.standby) = (recordLoad, standby)
     service.storage = try first.address()
     service.givenSettings = Set(

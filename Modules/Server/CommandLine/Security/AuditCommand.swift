@@ -30,7 +30,10 @@ struct AuditCommand: AsyncParsableCommand {
   func run() async throws {
     let trail = try await open()
     // The trail is read from the backup destination, so the records that are still local are stored there first.
-    do { try await trail.ship() } catch {
+    do {
+      try await onThread(throwing: { [source] in try IdentityGuard(source).check(.backup) })
+      try await trail.ship()
+    } catch {
       guard !verify else { throw ControlError("the latest records are not in the destination: \(error)") }
       printToStderr("warning: the latest records are not in the destination, and are not shown: \(error)")
     }

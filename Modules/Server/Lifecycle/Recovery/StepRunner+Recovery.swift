@@ -101,6 +101,8 @@ extension StepRunner {
       target.applied(to: file), in: directory, at: found.point, isCopied: true, isRecovery: true,
       formatLevel: catalog.activeFormatLevel)
     try Files.syncDirectory(of: directory)
+    // The lost directory may have been moved away, or may be on a machine that returns.
+    Predecessor(found.source, namedAs: nil).record(Succession(.replaced, byDirectory: directory))
     post(
       "The cluster's directory was lost, so the cluster is restored from its backup, whose last commit is from "
         + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")

@@ -20,12 +20,14 @@ package struct TransferClient {
 
   /// Begins an import or finds it, and follows it until the cluster no longer needs its source.
   ///
-  /// A cluster that fails before it has been available is deleted. The service continues if this process ends.
-  package func perform(_ order: ImportOrder, onProgress: (ImportProgress) -> Void) throws {
+  /// A cluster that fails before it has been available is deleted, and `onDiscard` is then called. The service
+  /// continues if this process ends.
+  package func perform(_ order: ImportOrder, onDiscard: () -> Void = {}, onProgress: (ImportProgress) -> Void) throws {
     try leader?.status().checkAllRunThisRelease()
     var progress: ImportProgress? = try ask(.begin(order, caller: caller)).progress
     while let current = progress {
       if current.stage == .failed, try discard(current.cluster) {
+        onDiscard()
         throw ControlError("the cluster was not imported: \(current.detail)")
       }
       onProgress(current)
