@@ -314,7 +314,7 @@ extension EventType {
     case .primaryUnconfirmed:
       Definition(
         .warning,
-        meaning: "This Region has started as the primary and has reached no secondary, so it may have been replaced.")
+        meaning: "This primary Region has not reached a secondary since it started, or has older data than one.")
     case .configurationWarning:
       Definition(.warning, meaning: "A part of the configuration has no effect, or was replaced.")
     case .sessionSetting:

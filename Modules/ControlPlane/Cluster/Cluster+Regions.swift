@@ -84,6 +84,10 @@ extension Cluster {
   }
   /// Sets the function with which reads wait for commits that were forwarded to the primary Region.
   package nonisolated func setForwarded(_ commits: ForwardedCommits?) { directory.forwarded = commits }
+  /// Sets the explanation in the error of a call that finds no instance.
+  package nonisolated func setReasonForNoWriter(_ reason: String?) { directory.reasonForNoWriter = reason }
+  /// Sets whether routers lead the clients of the cluster endpoint to readers; the cluster's own calls are unaffected.
+  package nonisolated func setClientsReadOnly(_ areReadOnly: Bool) { directory.areClientsReadOnly = areReadOnly }
 }
 
 /// A writer endpoint that belongs to no cluster, and routes to the instances that its owner sets.

@@ -364,6 +364,7 @@ public final class ClusterEndpoint: Sendable {
           "no instance of endpoint '\(endpoint)' accepted a connection within \(connectTimeoutMilliseconds) ms"
             + (last.map { "; the last attempt failed: \($0.message)" } ?? "")
             + (directory.isCutOff ? "; this host is cut off from the writer" : "")
+            + (directory.reasonForNoWriter.map { ". \($0)" } ?? "")
         ).stopped(by: .timeout)
       }
       do { try await Task.sleep(for: .milliseconds(isFull ? 10 : 2)) } catch {

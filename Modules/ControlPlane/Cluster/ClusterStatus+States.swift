@@ -66,7 +66,7 @@ extension ClusterStatus.Region {
     case comparing
     /// It applies the primary's log.
     case following
-    /// It has a complete earlier state, but is not receiving anything from the primary.
+    /// A secondary receives nothing from the primary, or a primary accepts no writes for the reason in `problem`.
     case waiting
     /// It is unreachable from the Region that was asked.
     case silent

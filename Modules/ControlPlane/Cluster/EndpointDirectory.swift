@@ -57,6 +57,10 @@ final class EndpointDirectory: Sendable {
     var wake: (@Sendable () -> Void)?
     var routers: [@Sendable () async -> Void] = []
     var isCutOff = false
+    /// Why the primary Region accepts no writes, if it waits.
+    var reasonForNoWriter: String?
+    /// Whether routers lead the clients of the cluster endpoint to readers, as in a secondary without write forwarding.
+    var areClientsReadOnly: Bool = false
     /// The settings that calls have made on instance endpoints and custom endpoints, which have no permanent value.
     var loneSettings: [Endpoint: LoneSettings] = [:]
     /// The warnings about sessions that have been reported.
@@ -291,6 +295,14 @@ final class EndpointDirectory: Sendable {
   var isCutOff: Bool {
     get { state.withLock { $0.isCutOff } }
     set { state.withLock { $0.isCutOff = newValue } }
+  }
+  var reasonForNoWriter: String? {
+    get { state.withLock { $0.reasonForNoWriter } }
+    set { state.withLock { $0.reasonForNoWriter = newValue } }
+  }
+  var areClientsReadOnly: Bool {
+    get { state.withLock { $0.areClientsReadOnly } }
+    set { state.withLock { $0.areClientsReadOnly = newValue } }
   }
   /// The instances of this host.
   var entries: [Entry] { state.withLock { $0.offered } }

@@ -14,17 +14,20 @@ public struct EndpointTarget: Sendable {
 }
 
 extension ClusterEndpoint {
+  /// The endpoint whose instances the clients of a router get.
+  private var routed: Endpoint { endpoint == .cluster && directory.areClientsReadOnly ? .reader : endpoint }
+
   /// Chooses an instance for a new connection as `connect()` does, or returns nil if none is available.
   ///
   /// It is meant for components that direct clients to a server's address, such as a router or a DNS server.
   public func target() -> EndpointTarget? {
-    directory.choose(endpoint, from: zone).map {
+    directory.choose(routed, from: zone).map {
       EndpointTarget(instance: $0.instance, role: $0.role, address: $0.engine.address, engine: $0.engine)
     }
   }
   /// All instances that a connection may go to now.
   public var targets: [EndpointTarget] {
-    directory.eligible(endpoint).map {
+    directory.eligible(routed).map {
       EndpointTarget(instance: $0.instance, role: $0.role, address: $0.engine.address, engine: $0.engine)
     }
   }
@@ -34,7 +37,8 @@ extension ClusterEndpoint {
   /// unreachable and still runs. In a planned failover, the result stays true until open transactions have had time to
   /// finish.
   package func isCurrent(_ target: EndpointTarget) -> Bool {
-    directory.entry(of: target.instance).map {
+    guard target.role == .writer || routed != .cluster else { return false }
+    return directory.entry(of: target.instance).map {
       ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine
     } ?? false
   }

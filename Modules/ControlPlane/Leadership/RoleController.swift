@@ -41,7 +41,6 @@ package struct RoleController: Sendable {
   /// What a process knows of its Region, from the volume or from the host that holds it.
   package struct Region: Sendable {
     package enum Role: Sendable { case unknown, secondary, primary }
-    package enum Reach: Sendable { case noRegion, someRegions, allRegions }
 
     /// The Region's role, which is unknown until this process has opened the volume and read the role from it.
     ///
@@ -51,12 +50,14 @@ package struct RoleController: Sendable {
     package var term: UInt64?
     /// Whether another Region reports a later term.
     package var isSuperseded = false
+    /// Whether this Region is the primary, but has lost commits that a secondary has.
+    package var isBehind = false
     /// Whether the configuration of the global database is being changed, and whether the change is a switchover.
     package var (isChanging, isSwitchingOver) = (false, false)
-    /// Which of the other Regions are reachable.
-    package var reach = Reach.allRegions
-    /// Whether a starting primary must reach another Region before it writes, however long that takes.
-    package var waitsForSecondary = false
+    /// Whether this primary has heard from every other Region since it opened the volume, and none was ahead of it.
+    package var hasCheckedAll = false
+    /// Whether a starting primary must reach the other Regions before it writes, however long that takes.
+    package var waitsForSecondary = true
 
     package init() {}
   }
@@ -102,12 +103,12 @@ package struct RoleController: Sendable {
   private var failure: (kind: Failure, assignment: WriterAssignment?, wasPromoting: Bool, at: Instant)?
   private var engineFailures = 0
   /// The current term of the global database, and the time at which this process learned of it.
+  private var term: (value: UInt64, since: Instant)?
+  /// Whether the Region cannot have been replaced or rolled back unnoticed while it was down.
   ///
-  /// `isConfirmed` means that another Region was reachable during the term, and `isWitnessed` that this process has
-  /// seen a writer run in the term. Both are also true if the process saw the term begin. A primary whose term is not
-  /// witnessed may have been replaced while it was down, so `mayPromote` first gives the other Regions time to report a
-  /// later term.
-  private var term: (value: UInt64, since: Instant, isConfirmed: Bool, isWitnessed: Bool)?
+  /// That is so once this process has checked all other Regions, or has seen a term begin or a writer on another host,
+  /// in which case the Region was not down as a whole.
+  private var isConfirmed = false
 
   package init(host: String) { self.host = host }
 
@@ -129,7 +130,8 @@ package struct RoleController: Sendable {
         isCanceled = true
       }
     }
-    let isReplaced = inputs.region?.isSuperseded == true && plantedBug != .ignoreLaterTerm
+    let isReplaced =
+      inputs.region?.isSuperseded == true && plantedBug != .ignoreLaterTerm || inputs.region?.isBehind == true
     let isSwitchingOver = inputs.region?.isSwitchingOver == true
     switch state {
     case .following:
@@ -170,6 +172,8 @@ package struct RoleController: Sendable {
   /// If the failure were still reported, the failover controllers would assign the writer to another host while this
   /// host's next attempt is recovering the volume.
   package mutating func noteStoreResponded() { if failure?.kind == .store { failure = nil } }
+  /// Lets a primary write without having reached the other Regions, because an operator or its service vouches for it.
+  package mutating func confirm() { isConfirmed = true }
 
   private func assertInvariants() {
     if state == .following {
@@ -189,10 +193,10 @@ package struct RoleController: Sendable {
     let isSecondary = inputs.region?.role == .secondary
     if failure?.assignment != inputs.assignment || inputs.hasWriter || isSecondary { failure = nil }
     if inputs.hasWriterElsewhere || isSecondary { engineFailures = 0 }
+    if inputs.hasWriterElsewhere { isConfirmed = true }
     guard let region = inputs.region, let value = region.term else { return }
-    if term?.value != value { term = (value, now, isConfirmed: term != nil, isWitnessed: term != nil) }
-    if region.reach != .noRegion { term?.isConfirmed = true }
-    if inputs.hasWriter || inputs.hasWriterElsewhere { term?.isWitnessed = true }
+    if region.hasCheckedAll || term.map({ $0.value != value }) == true { isConfirmed = true }
+    if term?.value != value { term = (value, now) }
   }
   private func isDue(backingOff: Bool, _ now: Instant) -> Bool {
     let delay = Self.retryDelay << (backingOff ? min(max(engineFailures - 1, 0), 5) : 0)
@@ -200,10 +204,9 @@ package struct RoleController: Sendable {
   }
   private func mayPromote(_ now: Instant) -> Bool {
     guard let region = inputs.region, let term, region.role == .primary, !region.isSuperseded, !region.isChanging,
-      !inputs.hasFailed, isDue(backingOff: true, now)
+      !region.isBehind, !inputs.hasFailed, isDue(backingOff: true, now)
     else { return false }
-    if term.isWitnessed || region.reach == .allRegions { return true }
-    return now >= term.since.advanced(byMilliseconds: listening) && (term.isConfirmed || !region.waitsForSecondary)
+    return isConfirmed || !region.waitsForSecondary && now >= term.since.advanced(byMilliseconds: listening)
   }
 
   // MARK: Queries
@@ -239,7 +242,7 @@ package struct RoleController: Sendable {
   /// This is the case if the term is still not confirmed `listening` milliseconds after the process learned of it.
   package func isUnconfirmed(now: Instant) -> Bool {
     guard let term, inputs.region?.role == .primary || state == .promoting || state == .writing else { return false }
-    return !term.isConfirmed && now >= term.since.advanced(byMilliseconds: listening)
+    return !isConfirmed && now >= term.since.advanced(byMilliseconds: listening)
   }
   /// Whether only a change of the inputs can lead to an action, so that the caller needs no timer.
   package var isSettled: Bool {

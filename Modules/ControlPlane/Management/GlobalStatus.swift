@@ -11,7 +11,8 @@ public enum GlobalRequest: Hashable, Sendable, Codable {
   case switchover(to: String?)
   /// Promotes a secondary, by default the most up-to-date one, without waiting for the old primary.
   ///
-  /// Unless `allowsLoss` is set, the request is refused with a description of what would be lost.
+  /// Unless `allowsLoss` is set, the request is refused with a description of what would be lost. Naming the primary
+  /// makes it accept writes if it waits for a secondary, or has older data than one.
   case failover(to: String?, allowsLoss: Bool)
   /// Makes the named secondary, by default the Region that receives the request, a standalone database.
   ///
@@ -86,6 +87,7 @@ public struct RegionChange: Hashable, Sendable, Codable, CustomStringConvertible
   }
   /// A summary of the change.
   public var description: String {
-    "\(to) replaced \(from) as the primary in \(milliseconds) ms. \(loss ?? "No data was lost.")"
+    let change: String = from == to ? "remains the primary, and accepted writes" : "replaced \(from) as the primary"
+    return "\(to) \(change) in \(milliseconds) ms. \(loss ?? "No data was lost.")"
   }
 }

@@ -43,6 +43,8 @@ extension HealthCheck {
 
   private static let instanceRules: [Rule] = [
     Rule("no-writer", .critical) { _, seen in
+      let waiting = seen.global?.regions.first { $0.name == seen.global?.primary && $0.state == .waiting }
+      if let reason = waiting?.trouble { return [(nil, reason)] }
       if let global = seen.global, global.primary != global.region {
         let isWriting = global.regions.contains { $0.name == global.primary && $0.state == .writing }
         return problem(if: !isWriting, "no writer is reachable in the primary Region; see `borealis global status`")
@@ -224,7 +226,10 @@ extension HealthCheck {
       guard let lag = region.lagMilliseconds else { return "has an unknown replication lag" }
       return lag > check.maxLag / .milliseconds(1) ? "is \(duration(lag / 1000)) behind the primary" : nil
     },
-    regionRule("region-problem") { _, region, _ in region.trouble.map { "has a problem: \($0)" } },
+    regionRule("region-problem") { _, region, isPrimary in
+      // The rule `no-writer` reports why a primary waits.
+      isPrimary && region.state == .waiting ? nil : region.trouble.map { "has a problem: \($0)" }
+    },
   ]
 
   // MARK: Building rules

@@ -59,9 +59,9 @@ extension ClusterFile {
     var options = RegionHost.Options(region.name, listening: region.listen, security: own.security(in: directory))
     options.following = region.followed
     options.directory = directory
-    options.waitsForSecondary = region.waitsForSecondary == true
+    options.waitsForSecondary = region.waitsForSecondary ?? true
     let network: ManagedNetwork? = try ManagedNetwork.load(from: directory)
-    options.forwardsWrites = network?.forwardsWrites ?? true
+    (options.forwardsWrites, options.isManaged) = (network?.forwardsWrites ?? true, network != nil)
     if let global = network?.service?.global {
       (options.database, options.mayFound) = (global.database, !global.isCopy)
     }

@@ -64,7 +64,7 @@ public struct ClusterFile: Sendable, Hashable {
     public var follow: String?
     /// The file with the key and certificates for connections to other Regions; nil to use `ClusterFile.bundle`.
     public var bundle: String?
-    /// Whether it accepts no writes after a start as the primary until it reaches another Region; nil means false.
+    /// Whether it accepts no writes after a start as the primary until it reaches the other Regions; nil means true.
     public var waitsForSecondary: Bool?
 
     /// Describes a Region.

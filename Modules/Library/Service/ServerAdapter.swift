@@ -96,12 +96,12 @@ struct ServerSettings {
         var reason = "no instance of endpoint '\(name)' of cluster '\(cluster)' is available"
         if name == "cluster" || name == "reader" {
           reason = "cluster '\(cluster)' has no available \(name == "reader" ? "instance" : "writer")"
-          if let host { reason += ": \(host.reasonForNoWriter)" }
+          if let cause = region?.reasonForWaiting ?? host?.reasonForNoWriter { reason += ": \(cause)" }
         }
         if name == "cluster", region?.refusesWrites == true {
           reason =
-            "this is a secondary cluster whose write forwarding is disabled; use its reader endpoint or the primary "
-            + "cluster, or set EnableGlobalWriteForwarding"
+            "this is a secondary cluster whose write forwarding is disabled, and it has no available reader; use the "
+            + "primary cluster, or set EnableGlobalWriteForwarding"
         }
         let dialogue: any RefusalDialogue = await onThread { [reason] in
           adapter.refusalDialogue(self, reason: reason, isDenied: false)

@@ -1,6 +1,7 @@
 import BorealisArchive
 import BorealisCore
 import BorealisVolume
+import BorealisWire
 
 /// The state machine of one Region in a global database, which sends the log as primary or applies it as secondary.
 ///
@@ -11,17 +12,28 @@ import BorealisVolume
 /// A `Term` is the period in which one Region is the primary. Each secondary replicates in a session with the primary.
 /// It normally mirrors the log, which means that it stores the records under the primary's LSNs. If the log cannot
 /// bring it up to date, the two compare page digests, and the primary sends the pages that differ.
+///
+/// A primary whose volume is an older copy may find that a secondary is ahead of it (see `Deliveries`). It is then
+/// *behind*, and sends nothing until an operator has chosen one of the two histories by starting a new term.
 package struct RegionMachine<Volume: RegionVolume> {
   /// The status of a secondary, as known to the primary.
   package struct Secondary: Hashable, Sendable {
     /// The latest commit of this term that is durable on the secondary, or nil if there is none.
     package var position: GlobalPosition?
+    /// Whether the secondary has reported a position since the volume was opened, and was not ahead of the primary.
+    package var isChecked = false
     package var isConnected = false
     package var isComparing = false
     /// Whether sending is paused until the secondary acknowledges the batches in flight.
     package var isWindowFull = false
     /// The bytes of changes sent to the secondary since the volume was opened.
     package var bytesSent: UInt64 = 0
+    /// Whether the secondary has requested a session in this term.
+    fileprivate var hasCalled = false
+    /// The highest LSN that may have been sent to the secondary, once its stored limit has been lifted.
+    fileprivate var delivered: LSN?
+    /// The secondary's position if that has commits which this volume has lost, until `step` has stored that fact.
+    fileprivate var ahead: GlobalPosition?
   }
   /// Why a secondary has stopped mirroring the log of its term.
   package enum Interruption: Sendable {
@@ -47,7 +59,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// The mirror of the primary's log, or nil while the volume assigns its own LSNs.
   private var mirror: LogMirror?
 
-  /// Loads the Region's state from its volume.
+  /// Loads the Region's state from its volume; a primary also writes to it, which must precede its engine's commits.
   ///
   /// - Parameter seed: A random number that must differ each time the volume is opened.
   package init(_ name: String, on volume: Volume, limits: ReplicationLimits = ReplicationLimits(), seed: UInt64)
@@ -59,10 +71,14 @@ package struct RegionMachine<Volume: RegionVolume> {
     // must become durable first, because the state is loaded as of the VDL.
     if mirror != nil { try volume.flush() }
     state = try RegionState.load(at: volume.vdl, volume.localPage)
-    guard let known = state?.name, known != name else { return }
-    throw VolumeError(
-      .invalidArgument, operation: "open", detail: "the volume belongs to Region '\(known)', not '\(name)'",
-      advice: "start it with the name of the Region that it belongs to")
+    if let known = state?.name, known != name {
+      throw VolumeError(
+        .invalidArgument, operation: "open", detail: "the volume belongs to Region '\(known)', not '\(name)'",
+        advice: "start it with the name of the Region that it belongs to")
+    }
+    guard var new = state, new.isPrimary else { return }
+    new.deliveries = Deliveries(after: new.deliveries, voided: volume.voided, vdl: volume.vdl)
+    if new != state { try save(new) }
   }
   package var isPrimary: Bool { state?.isPrimary == true }
   /// Whether this secondary is comparing its pages with the primary's, and the bytes received in this session.
@@ -79,6 +95,27 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   // MARK: Replication
 
+  /// Lets a primary check the position that another Region of the same global database reports.
+  ///
+  /// Call it before passing that Region's messages to `receive`, because a request to compare pages has no position.
+  package mutating func observe(_ position: GlobalPosition?, of sender: String) {
+    guard let state, state.isPrimary, let i = place(of: sender) else { return }
+    guard let position, position.term == state.record.term else { return secondaries[i].known.isChecked = true }
+    var limit: LSN = min(volume.vdl, secondaries[i].known.delivered ?? state.deliveries?.limit(of: sender) ?? .max)
+    if limits.plantedBug == .trustLowerLSNs { limit = volume.vdl }
+    let lsn: LSN = LSN(position.lsn)
+    if lsn > limit || volume.voided.contains(where: { $0.contains(lsn) }) {
+      (secondaries[i].known.ahead, secondaries[i].source) = (position, nil)
+    } else {
+      secondaries[i].known.isChecked = true
+    }
+  }
+  /// Returns the index of another member in `secondaries`, to which it is added if necessary.
+  private mutating func place(of member: String) -> Int? {
+    guard member != name, state?.record.members.contains(where: { $0.name == member }) == true else { return nil }
+    if !secondaries.contains(where: { $0.name == member }) { secondaries.append((member, Secondary(), nil)) }
+    return secondaries.firstIndex { $0.name == member }
+  }
   /// Processes a message from another Region of the same global database.
   package mutating func receive(_ message: RegionMessage, from sender: String, now: Instant, into out: inout [Outgoing])
   {
@@ -89,12 +126,12 @@ package struct RegionMachine<Volume: RegionVolume> {
       }
       return
     }
-    guard state.record.members.contains(where: { $0.name == sender }), sender != name else { return }
-    if !secondaries.contains(where: { $0.name == sender }) { secondaries.append((sender, Secondary(), nil)) }
-    guard let i = secondaries.firstIndex(where: { $0.name == sender }) else { return }
+    if case .hello(_, let position?) = message.body { observe(position, of: sender) }
+    guard let i = place(of: sender), !state.isBehind, secondaries[i].known.ahead == nil else { return }
     let isKnown = secondaries[i].source?.session == message.session
     switch message.body {
     case .hello(let term, let position) where term == state.record.term && !isKnown:
+      secondaries[i].known.hasCalled = true
       let lsn = position.flatMap { ownLSN(of: $0, state) }
       let source = ReplicationSource(
         session: message.session, identity: generator.next(), after: lsn, volume, limits, now: now)
@@ -167,6 +204,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
   private mutating func send(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
+    try saveDeliveries()
     var isBusy = false
     for i in secondaries.indices {
       guard var source = secondaries[i].source.take() else { continue }
@@ -184,6 +222,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       }
       if let message = source.end ?? step.batch { out.append((secondaries[i].name, message)) }
       isBusy = isBusy || step.isBusy
+      secondaries[i].known.delivered = secondaries[i].known.delivered.map { max($0, source.sent) }
       secondaries[i].known.bytesSent += source.bytesSent - before
       (secondaries[i].known.isConnected, secondaries[i].known.isComparing) = (source.end == nil, source.isComparing)
       secondaries[i].known.isWindowFull = source.end == nil && source.isWindowFull
@@ -199,11 +238,37 @@ package struct RegionMachine<Volume: RegionVolume> {
     return isBusy
   }
 
+  /// Stores which secondaries are ahead, or else lifts the limits of those that have begun a session.
+  ///
+  /// A host that another one has replaced also sees positions above its VDL. It is fenced, so this write fails, and it
+  /// never counts as behind.
+  private mutating func saveDeliveries() throws(VolumeError) {
+    guard var new = state, var deliveries = new.deliveries else { return }
+    for i in secondaries.indices {
+      if let position = secondaries[i].known.ahead.take() { deliveries.noteAhead(secondaries[i].name, at: position) }
+    }
+    for i in secondaries.indices {
+      let limit: LSN = deliveries.limit(of: secondaries[i].name)
+      if !deliveries.ahead.isEmpty {
+        secondaries[i].source = nil
+        (secondaries[i].known.isConnected, secondaries[i].known.position) = (false, nil)
+      } else if secondaries[i].source != nil, limit != .max {
+        secondaries[i].known.delivered = limit
+        deliveries.lift(secondaries[i].name)
+      }
+    }
+    guard deliveries != new.deliveries else { return }
+    new.deliveries = deliveries
+    try save(new)
+  }
+
   /// The LSNs from which secondaries may need to resume.
   private var logNeeded: [LSN] {
     var lsns = secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent] }
     // After a switchover, the secondaries that have not connected yet are at the beginning of the term.
-    if let state, state.record.fork?.isOrderly == true, secondaries.count < state.record.members.count - 1 {
+    if let state, state.record.fork?.isOrderly == true,
+      secondaries.count(where: \.known.hasCalled) < state.record.members.count - 1
+    {
       lsns.append(state.position.map { LSN($0.lsn) })
     }
     return lsns.compactMap(\.self)
@@ -227,6 +292,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     body(&new.record)
     guard new != state else { return }
     new.record.revision += 1
+    let members: [GlobalRecord.Member] = new.record.members
+    new.deliveries?.keepAhead(among: members)
     try save(new)
     secondaries.removeAll { secondary in !new.record.members.contains { $0.name == secondary.name } }
   }
@@ -248,7 +315,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     let term = Term(generation: 1, nonce: generator.next())
     let record = GlobalRecord(
       identity: generator.next(), term: term, primary: name, members: [.init(name: name, address: address)])
-    try save(RegionState(name: name, record: record, position: GlobalPosition(term, lsn: volume.vdl, time: 0)))
+    let position: GlobalPosition = GlobalPosition(term, lsn: volume.vdl, time: 0)
+    try save(RegionState(name: name, record: record, position: position, deliveries: Deliveries(voided: volume.voided)))
   }
 
   /// Adopts another Region's `GlobalRecord` if it is newer than the current one, or if there is none yet.
@@ -267,7 +335,12 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     try stopMirroring()
     guard var new = state else { return }
-    if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
+    if new.isPrimary {
+      // Pages of another history get a term of their own, so that they are compared whatever their LSN is.
+      var term: Term = new.record.term
+      if new.hasLostHistory(before: record) { term.nonce = generator.next() }
+      (new.position, new.deliveries) = (GlobalPosition(term, lsn: volume.vdl, time: wallClock), nil)
+    }
     // The target of a switchover saves `record` and begins its term in one commit. After a crash between two separate
     // commits, `record` would already be stored, so this method would ignore it as not newer, and the term would never
     // begin.
@@ -288,8 +361,9 @@ package struct RegionMachine<Volume: RegionVolume> {
       throw VolumeError(
         .invalidArgument, operation: "switchover", detail: "Region \(successor) has not received all commits")
     }
-    new.position = position
-    new.record.fork = GlobalRecord.Fork(term: position.term, lsns: lsn.value...UInt64.max, isOrderly: true)
+    (new.position, new.deliveries) = (position, nil)
+    let lsns: ClosedRange<UInt64> = lsn.value...max(position.lsn, volume.vdl.value)
+    new.record.fork = GlobalRecord.Fork(term: position.term, lsns: lsns, isOrderly: true)
     (new.record.term, new.record.revision, new.record.primary) = (nextTerm(after: position.term), 0, successor)
     for i in new.record.members.indices where new.record.members[i].name == name {
       new.record.members[i].isCounted = true
@@ -297,24 +371,30 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
 
-  /// Durably writes to a local page of a secondary that `promote` or `found` will accept, and otherwise does nothing.
+  /// Durably writes to a local page of a Region that `promote` or `found` will accept, and otherwise does nothing.
   package mutating func writeBeforeLeaving(_ bytes: [UInt8], to page: PageID) throws(VolumeError) {
     try stopMirroring()
-    guard let state, state.position != nil, !isPrimary else { return }
+    guard let state, state.position != nil, !isPrimary || state.isBehind else { return }
     var transaction: MiniTransaction = MiniTransaction(pageSize: volume.pageSize)
     transaction.write(page, at: 0, bytes)
     try volume.commit(transaction, afterGap: 0, isWhole: state.isWhole)
   }
 
   /// Fails over to this Region, and abandons any commits of the former primary that it has not received.
-  package mutating func promote() throws(VolumeError) {
+  ///
+  /// A primary that is behind can be promoted too, which abandons the commits that it has lost.
+  ///
+  /// - Parameter isHistorySplit: Whether the former primary is known to be behind. One position can then mean different
+  ///   pages in different Regions, so all of them must compare their pages.
+  package mutating func promote(isHistorySplit: Bool = false) throws(VolumeError) {
     try stopMirroring()
-    guard let position = state?.position, var record = state?.record, !isPrimary else {
+    guard let position = state?.position, var record = state?.record, !isPrimary || state?.isBehind == true else {
       throw VolumeError(
         .invalidArgument, operation: "failover",
         detail: "Region \(name) has not finished its initial copy, or is already the primary")
     }
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
+    if isPrimary || isHistorySplit { record.fork = nil }
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
     record.primary = name
     // Commits are delayed to meet the RPO only if some secondary has `isCounted` set. The other Regions may have failed
@@ -335,7 +415,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }
     volume.resetGaps()
-    new.record = record
+    (new.record, new.deliveries) = (record, Deliveries(voided: volume.voided))
     new.record.revision += 1
     new.position = GlobalPosition(record.term, lsn: volume.vdl, time: new.position?.time ?? 0)
     try save(new)

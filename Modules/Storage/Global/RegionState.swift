@@ -26,10 +26,23 @@ package struct RegionState: Hashable, Sendable {
   package var position: GlobalPosition?
   /// The number of bytes in the staging object `spool` that must be applied before the pages match `position`.
   package var unapplied: UInt64 = 0
+  /// What a primary may have sent in its term; nil for a secondary.
+  package var deliveries: Deliveries?
 
   package var isPrimary: Bool { record.primary == name && position?.term == record.term }
   /// Whether the pages are consistent, that is, equal to a state that the database has had.
   package var isWhole: Bool { position != nil && unapplied == 0 }
+  /// Whether this is a primary that has lost commits which a secondary has, and so must neither write nor send its log.
+  package var isBehind: Bool { deliveries?.ahead.isEmpty == false }
+
+  /// Returns whether this is a primary whose volume has lost the history from which the later term of `next` began.
+  ///
+  /// Its LSNs then say nothing about which commits it shares with the new primary.
+  package func hasLostHistory(before next: GlobalRecord) -> Bool {
+    guard isPrimary, let fork = next.fork, fork.term == record.term else { return isBehind }
+    // A primary stores a switchover before any other Region learns of it.
+    return isBehind || fork.isOrderly || LSN(fork.lsns.lowerBound) > deliveries?.limit(of: next.primary) ?? .max
+  }
 
   package var encoded: [UInt8] {
     var body: [UInt8] = []
@@ -53,6 +66,7 @@ package struct RegionState: Hashable, Sendable {
       body.append(text: member.address)
       body.append(member.isCounted ? 1 : 0)
     }
+    deliveries?.encode(into: &body)
     var bytes: [UInt8] = []
     bytes.appendInteger(Self.magic)
     bytes.appendInteger(Self.version)
@@ -79,7 +93,9 @@ package struct RegionState: Hashable, Sendable {
     while bytes.count < 16 + min(head.count, bytesMax) {
       bytes += try read(PageID(object: object, index: UInt64(bytes.count / size)))
     }
-    guard head.version == version, let state = Array(bytes[16...]).decoded(RegionState.init(from:)) else {
+    // The rest of the page may be left over from a longer state.
+    let body: [UInt8] = Array(bytes[16...].prefix(head.count))
+    guard head.version == version, let state = body.decoded(RegionState.init(from:)) else {
       throw VolumeError(
         .damaged, operation: "open",
         detail: "the volume's global database state was written by a later version of Borealis; upgrade to open it")
@@ -104,6 +120,7 @@ extension RegionState {
       member.isCounted = try r.u8() != 0
       record.members.append(member)
     }
+    deliveries = try Deliveries(from: &r)
   }
 }
 

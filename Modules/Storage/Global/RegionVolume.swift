@@ -13,6 +13,8 @@ package protocol RegionVolume: AnyObject {
   var pageSize: Int { get }
   /// The LSN up to which all commits are durable.
   var vdl: LSN { get }
+  /// The LSNs that recoveries have voided, in ascending order.
+  var voided: [LSNRange] { get }
   /// Returns the first span of up to 256 replicated pages at or after `page` that may contain data.
   ///
   /// The result may reflect mini-transactions that are not durable yet.
@@ -161,4 +163,6 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case foldAboveFloor
   /// The primary omits a copy delta from the replicated log without starting a comparison.
   case omitCopyDelta
+  /// A primary takes every position up to its VDL for a commit of its own, even after it has returned from an older copy.
+  case trustLowerLSNs
 }

@@ -38,6 +38,7 @@ package final class ReplicatedVolume: RegionVolume {
 
   package var pageSize: Int { volume.pageSize }
   package var vdl: LSN { volume.vdl }
+  package var voided: [LSNRange] { volume.truncation.ranges }
   /// Whether the volume inherits pages from a backup, which are not in its log and must be copied before replication.
   package var inherits: Bool { volume.inheritedReader != nil }
   package func extent(of page: PageID) -> Range<UInt64> { volume.driver.withWriter { $0.extent(of: page) } }

@@ -59,7 +59,7 @@ extension VolumeWriterHost {
 }
 
 extension RegionMachine where Volume == ReplicatedVolume {
-  /// Records `rewind` on a secondary's volume; call this before `promote` or `found`.
+  /// Records `rewind` on the Region's volume; call this before `promote` or `found`.
   package mutating func record(_ rewind: Rewind) throws(VolumeError) {
     try writeBeforeLeaving(rewind.encoded, to: Rewind.page)
   }

@@ -27,6 +27,9 @@ package struct RegionCampaign {
     ///
     /// Both scenarios check that the primary sends only the pages that differ.
     package var (copies, rejoins) = (0, 0)
+    /// Returns of a primary from an older copy while a secondary had later commits, and those in which its LSNs had
+    /// passed the secondary's before they met.
+    package var (rollbacks, rollbacksPassed) = (0, 0)
     /// Records of secondaries that were compared with the primary's, and test scenarios in which a restarted secondary
     /// caught up without a page comparison.
     package var (recordsCompared, restarts) = (0, 0)
@@ -93,6 +96,7 @@ package struct RegionCampaign {
   /// A one-line summary.
   package var description: String {
     "\(runs) runs, \(failed) failed; \(counts.switchovers) switchovers, \(counts.failovers) failovers,"
+      + " \(counts.rollbacks) rollbacks,"
       + " \(counts.hostFailovers) host failovers, \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"
       + " \(counts.acknowledged) commits acknowledged, \(counts.statesCompared) states compared,"
       + " \(counts.recordsCompared) records compared, \(counts.repeats) mini-transactions issued again,"

@@ -16,11 +16,17 @@ extension RegionWorld {
     var acknowledged: [(lsn: UInt64, at: Instant, isBounded: Bool)] = []
     /// The highest LSN that a secondary has ever had.
     var replicated: UInt64 = 0
+    /// Whether `volume` is an older copy, with which the primary has continued the term.
+    var isRolledBack: Bool = false
   }
   /// The overhead of a record in a node's log, in bytes.
   private static let recordBytes = 160
 
   func truth(of term: Term) -> Int? { terms.lastIndex { $0.term == term } }
+  /// Returns the history that a Region has followed in a term, which has two after a rollback.
+  private func truth(of term: Term, in region: SimulatedRegion) -> Int? {
+    region.survives.flatMap { terms[$0].term == term ? $0 : nil } ?? truth(of: term)
+  }
   /// Installs callbacks that check every mini-transaction that a Region's state machine commits.
   func watch(_ region: SimulatedRegion) {
     region.volume.ignoresOtherReaders = hostBug == .keepOpeningForOtherHosts
@@ -38,7 +44,9 @@ extension RegionWorld {
     if state.record.term != before?.record.term {
       note("\(region.name) sees \(state.record.primary) as the primary in \(name(state.record.term))")
     }
+    if !state.isPrimary { checkSurvivor(region, state) }
     guard !state.isPrimary else {
+      defer { region.survives = nil }
       if before?.isPrimary != true || before?.record.term != state.record.term {
         checkBeginning(region, state, after: before)
       }
@@ -50,13 +58,20 @@ extension RegionWorld {
       }
       return
     }
-    if let i = truth(of: position.term), terms[i].volume !== region.volume {
+    // A former primary that had lost its history gives its pages a term of their own.
+    if let term = before?.record.term, before?.isPrimary == true, position.term != term {
+      guard truth(of: term).map({ terms[$0].isRolledBack }) == true else {
+        return fail("false alarm: \(region.name) disowns its history, but has lost nothing")
+      }
+      terms.append(TermHistory(term: position.term, volume: region.volume))
+    }
+    if let i = truth(of: position.term, in: region), terms[i].volume !== region.volume {
       terms[i].replicated = max(terms[i].replicated, position.lsn)
     }
     if state.isWhole {
       checkPages(of: region, at: position, "not a prefix")
       guard region.volume.durable.isMirrored, let last = before?.position, last.term == position.term,
-        let i = truth(of: position.term)
+        let i = truth(of: position.term, in: region)
       else { return }
       return checkLog(of: region, against: terms[i].volume, after: LSN(last.lsn))
     }
@@ -68,7 +83,8 @@ extension RegionWorld {
   private func name(_ term: Term) -> String { "term \(term.generation).\(hexadecimal(term.nonce >> 48, digits: 4))" }
   private func checkPages(of region: SimulatedRegion, at position: GlobalPosition, _ finding: String) {
     let place = "LSN \(position.lsn) of \(name(position.term))"
-    guard let wanted = truth(of: position.term).flatMap({ terms[$0].volume.point(at: LSN(position.lsn)) })?.pages else {
+    let history: Int? = truth(of: position.term, in: region)
+    guard let wanted = history.flatMap({ terms[$0].volume.point(at: LSN(position.lsn)) })?.pages else {
       return fail("\(finding): \(region.name) is at \(place), which is not a durable commit")
     }
     counts.statesCompared += 1
@@ -109,8 +125,8 @@ extension RegionWorld {
     note("\(region.name) begins \(name(term))")
     guard truth(of: term) == nil else { return fail("two writers: \(region.name) writes in \(name(term)), too") }
     terms.append(TermHistory(term: term, volume: region.volume))
-    guard let before else { return }
-    guard let position = before.position, let i = truth(of: position.term) else {
+    guard let before, !before.isBehind else { return }
+    guard let position = before.position, let i = truth(of: position.term, in: region) else {
       return fail("wrong initial state: \(region.name) has never had all pages")
     }
     checkPages(of: region, at: position, "wrong initial state")

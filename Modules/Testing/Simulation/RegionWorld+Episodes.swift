@@ -14,7 +14,7 @@ extension RegionWorld {
     for _ in 0..<Self.episodes {
       guard violation == nil, let primary else { return }
       let secondary = regions.filter { $0 !== primary }[chance.index(regions.count - 1)]
-      switch chance.below(14) {
+      switch chance.below(16) {
       case 0: wipeAndRecopy(secondary, from: primary)
       case 1: rejoin(primary, with: secondary)
       case 2: switchOver(from: primary, to: secondary)
@@ -27,6 +27,7 @@ extension RegionWorld {
         if chance.chance(1, in: 2) { isolate(primary) }
         pass(milliseconds: chance.below(300))
         loseHolder(of: primary)
+      case 8, 9: rollBack(primary)
       default: storm()
       }
       settle()
@@ -47,12 +48,12 @@ extension RegionWorld {
     }
     return positions.max { ($0.1.term, $0.1.lsn) < ($1.1.term, $1.1.lsn) }?.0
   }
-  private func order(_ order: SimulatedRegion.Order, _ region: SimulatedRegion?) {
+  func order(_ order: SimulatedRegion.Order, _ region: SimulatedRegion?) {
     guard let region else { return }
     note("\(region.name) receives the command \(order)")
     region.order = order
   }
-  private func isolate(_ region: SimulatedRegion) {
+  func isolate(_ region: SimulatedRegion) {
     note("\(region.name) is partitioned from the other Regions")
     for other in regions { cuts += [(region.name, other.name), (other.name, region.name)] }
   }
@@ -62,7 +63,7 @@ extension RegionWorld {
     crash(region, milliseconds: milliseconds)
     counts.add(region.volume.counts)
     region.volume = makeVolume()
-    (region.stored, region.pages) = (nil, region.volume.head.pages)
+    (region.stored, region.pages, region.survives) = (nil, region.volume.head.pages, nil)
     watch(region)
   }
 

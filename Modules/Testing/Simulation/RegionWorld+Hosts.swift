@@ -17,6 +17,7 @@ extension RegionWorld {
     assignWriter(in: region)
     for host in region.hosts where now >= host.downUntil { drive(host, in: region) }
     guard let holder = region.holder, now >= holder.cutOffUntil else { return region.inbox = [] }
+    checkBehind(region)
     do throws(VolumeError) {
       var machine = if let opened = region.machine.take() { opened } else { try open(region) }
       try runCommand(region, &machine)
@@ -27,7 +28,7 @@ extension RegionWorld {
         if region.hosts.count > 1, state.isWhole, !state.isPrimary, state.position?.term == state.record.term {
           region.volume.hasOtherReaders = true
         }
-        if now.nanoseconds % 100_000_000 == 0 { broadcast(.record(state.record), from: region) }
+        if now.nanoseconds % 100_000_000 == 0 { broadcast(.record(state.record, state.position), from: region) }
       }
       // As in production, a new state machine is created whenever the volume is reopened.
       region.machine = exchange(&region.volume.hasReopened, with: false) ? nil : machine
@@ -89,7 +90,9 @@ extension RegionWorld {
     case .reopen:
       close(region)
       machine = try open(region)
-    case .failover: if !machine.isPrimary { try machine.promote() }
+    case .failover:
+      let isHistorySplit: Bool = regions.contains { $0.stored?.isBehind == true }
+      if !machine.isPrimary || machine.state?.isBehind == true { try machine.promote(isHistorySplit: isHistorySplit) }
     case .detach: if !machine.isPrimary, canSpare(region) { try machine.found(at: region.name) }
     }
   }
@@ -139,11 +142,17 @@ extension RegionWorld {
       while !machine.isFull, !region.inbox.isEmpty {
         let (sender, packet) = region.inbox.removeFirst()
         switch packet {
-        case .record(let record): try adopt(record, region, &machine)
+        case .record(let record, let position):
+          try adopt(record, region, &machine)
+          if let own = machine.state?.record, record.identity == own.identity, record.term <= own.term {
+            machine.observe(position, of: sender)
+          }
         case .reopened: if sender == machine.state?.record.primary { machine.restartSession() }
-        case .message(let identity, let bytes):
+        case .message(let identity, let position, let bytes):
           guard let message = RegionMessage(bytes) else { return fail("error: a message of \(sender) cannot be read") }
-          if identity == machine.state?.record.identity { machine.receive(message, from: sender, now: now, into: &out) }
+          guard identity == machine.state?.record.identity else { break }
+          machine.observe(position, of: sender)
+          machine.receive(message, from: sender, now: now, into: &out)
         }
       }
       let isBusy = try machine.step(now: now, into: &out)
@@ -158,7 +167,8 @@ extension RegionWorld {
         region.order = region.order ?? .reopen
       }
       story.detail(now, "\(region.name) to \(to): \(String("\(message.body)".prefix(200)))")
-      let packet = SimulatedRegion.Packet.message(identity: machine.state?.record.identity ?? 0, bytes: bytes)
+      let packet = SimulatedRegion.Packet.message(
+        identity: machine.state?.record.identity ?? 0, machine.state?.position, bytes: bytes)
       send(packet, from: region.name, to: to)
       if breaksSessions, case .hello = message.body { send(packet, from: region.name, to: to, after: 3 * Self.tick) }
     }

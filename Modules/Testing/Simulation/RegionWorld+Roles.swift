@@ -30,8 +30,12 @@ extension RegionWorld {
   func drive(_ host: SimulatedRegionHost, in region: SimulatedRegion) {
     let (holds, state) = (region.holder === host, host.role.state)
     var known = RoleController.Region()
-    if holds, let machine = region.machine { known.role = machine.isPrimary ? .primary : .secondary }
-    (known.term, known.reach) = (region.stored?.record.term.nonce, .someRegions)
+    if holds, let machine = region.machine {
+      let others: [String] = machine.state?.record.members.map(\.name).filter { $0 != region.name } ?? []
+      (known.role, known.isBehind) = (machine.isPrimary ? .primary : .secondary, machine.state?.isBehind == true)
+      known.hasCheckedAll = machine.isPrimary && others.allSatisfy { machine.secondary($0).isChecked }
+    }
+    (known.term, known.waitsForSecondary) = (region.stored?.record.term.nonce, waitsForSecondary)
     known.isSuperseded = holds && region.later != nil
     known.isSwitchingOver = region.switchover != nil
     known.isChanging = known.isSwitchingOver
@@ -42,6 +46,7 @@ extension RegionWorld {
     (inputs.region, inputs.hasWriter, inputs.hasFailed) = (
       known, holds && state == .writing, !holds && state != .following
     )
+    inputs.hasWriterElsewhere = !holds && now >= host.cutOffUntil && region.holder?.role.state == .writing
     guard let action = host.role.step(inputs, now: now) else { return }
     if action == .open || action == .promote {
       guard now >= host.cutOffUntil, host.role.mayHold(under: region.assignment) else {

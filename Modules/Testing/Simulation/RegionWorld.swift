@@ -25,6 +25,8 @@ final class RegionWorld {
   /// Only with such limits does the simulation check that a secondary catches up without a page comparison.
   let hasAmpleLimits: Bool
   let recoveryPoint: UInt64?
+  /// Whether a primary that was down as a whole writes only after it has reached the other Regions.
+  let waitsForSecondary: Bool
   /// The number of log records that a volume always retains, and the most that it retains for a lagging secondary.
   let (logKept, logHeld): (Int, Int)
   private(set) var regions: [SimulatedRegion] = []
@@ -50,7 +52,7 @@ final class RegionWorld {
   var cuts: [(from: String, to: String)] = []
 
   init(seed: UInt64, bug: GlobalBug?, hostBug: LeadershipBug?, isVerbose: Bool) {
-    self.hostBug = hostBug
+    (self.hostBug, waitsForSecondary) = (hostBug, seed % 2 == 0)
     var chance = DeterministicGenerator(seed: seed)
     var limits = ReplicationLimits()
     (limits.batchBytes, limits.windowBytes) = (256 << chance.index(4), 4096 << chance.index(3))

@@ -25,9 +25,9 @@ final class SimulatedRegionHost {
 final class SimulatedRegion {
   /// What one Region sends another.
   enum Packet {
-    case record(GlobalRecord)
-    /// An encoded message, with the global database that its sender belongs to.
-    case message(identity: UInt64, bytes: [UInt8])
+    case record(GlobalRecord, GlobalPosition?)
+    /// An encoded message, with the global database that its sender belongs to and the sender's reported position.
+    case message(identity: UInt64, GlobalPosition?, bytes: [UInt8])
     /// The primary has reopened its volume.
     case reopened
   }
@@ -67,6 +67,8 @@ final class SimulatedRegion {
   var pages: [[UInt8]]
   /// The number of page changes sent to this Region in replication sessions that began with a page comparison.
   var pagesSent = 0
+  /// The index in `RegionWorld.terms` of the history whose last commits this Region has, and its primary has lost.
+  var survives: Int?
 
   init(_ name: String, on volume: SimulatedRegionVolume, hosts count: Int) {
     hosts = (1...count).map { SimulatedRegionHost("\(name)\($0)") }

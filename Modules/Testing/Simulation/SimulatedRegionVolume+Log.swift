@@ -85,7 +85,9 @@ extension SimulatedRegionVolume {
     records.removeLast(records.count - head.records)
     nextLSN = max(vdl, voidThrough).advanced(by: 1)
     guard count != 0 else { return }
-    voidThrough = max(vdl, voidThrough).advanced(by: count ?? allocationLimit)
+    let through: LSN = max(vdl, voidThrough).advanced(by: count ?? allocationLimit)
+    let after: LSN = vdl <= voidThrough ? voided.popLast()?.after ?? vdl : vdl
+    voided.append(LSNRange(after: after, through: through))
     if let last = leftovers.last?.point.lsn, last > voidThrough {
       onViolation("conflicting logs: LSN \(last) survives a recovery")
     }

@@ -92,8 +92,9 @@ final class SimulatedRegionVolume: RegionVolume {
   /// The index in `points` of the last durable point.
   var durablePlace = 0
   var nextLSN = LSN(1)
+  var voided: [LSNRange] = []
   /// The end of the last truncation range.
-  var voidThrough = LSN.zero
+  var voidThrough: LSN { voided.last?.through ?? .zero }
   /// Mini-transactions above the last recovery's VDL that the recovery did not void, and that remain on some nodes.
   ///
   /// Unlike other recoveries, that of a mirroring secondary may leave the LSNs above its VDL valid, because the
@@ -116,6 +117,13 @@ final class SimulatedRegionVolume: RegionVolume {
     let count = Self.sharedPages.count
     hasRecords = Array(repeating: false, count: count / Self.extentPages)
     points = [Point(lsn: .zero, records: 0, pages: Array(repeating: zeros, count: count), isMapped: hasRecords)]
+  }
+  /// Makes this new volume a copy of the disks of another one, which need a recovery if that is open.
+  func restore(_ other: SimulatedRegionVolume) {
+    points = Array(other.points[...other.durablePlace])
+    (records, durablePlace) = (Array(other.records[..<other.durable.records]), other.durablePlace)
+    (voided, floor, logsCopyDeltas) = (other.voided, other.floor, other.logsCopyDeltas)
+    nextLSN = max(vdl, voidThrough).advanced(by: 1)
   }
   var head: Point { points[points.count - 1] }
   var durable: Point { points[durablePlace] }

@@ -18,6 +18,7 @@ final class SteppedRegionVolume: RegionVolume {
   /// A bit mask of the nodes that miss the messages of the last 12 ms before the crash, so that the nodes' logs differ.
   var unreached: UInt64 = 0
   var waitingWrite: PageWrite?
+  private(set) var voided: [LSNRange] = []
   /// Called with the header and payload of each record that is sent to the first node.
   var onRecord: (RecordHeader, UnsafeRawBufferPointer) -> Void = { _, _ in }
   private let limits: ReplicationLimits
@@ -119,6 +120,7 @@ final class SteppedRegionVolume: RegionVolume {
     guard let opened = isCreated ? try recover(voiding: count ?? allocationLimit) : try create() else {
       throw VolumeError(.damaged, operation: "simulate", detail: "recovery has failed")
     }
+    voided = opened.truncation.ranges
     process = WriterProcess(
       VolumeWriter(opened: opened, configuration: c, instance: .instance(epoch.value), now: fleet.now))
     try run { writer, effects in

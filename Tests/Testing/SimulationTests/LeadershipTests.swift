@@ -236,7 +236,7 @@ private struct Holder {
 @Suite struct RoleControllerTests {
   private func primary(_ change: (inout RoleController.Region) -> Void = { _ in }) -> RoleController.Inputs {
     var (inputs, region) = (RoleController.Inputs(first), RoleController.Region())
-    (region.role, region.term, region.reach) = (.primary, 7, .noRegion)
+    (region.role, region.term) = (.primary, 7)
     change(&region)
     inputs.region = region
     return inputs
@@ -273,13 +273,38 @@ private struct Holder {
     role.finish(now: .zero)
     #expect(role.step(alone, now: at(2900)) == nil)
     #expect(role.step(alone, now: at(3000)) == (waits ? nil : .promote) && role.isUnconfirmed(now: at(3000)))
-    let confirmed = primary { ($0.waitsForSecondary, $0.reach) = (waits, .someRegions) }
+    let confirmed = primary { ($0.waitsForSecondary, $0.hasCheckedAll) = (waits, true) }
     #expect(role.step(confirmed, now: at(3100)) == (waits ? .promote : nil) && !role.isUnconfirmed(now: at(3100)))
+  }
+
+  @Test("a waiting primary reports no failure, and writes once an operator has confirmed it")
+  func confirmedPrimary() {
+    var role = RoleController(host: "a")
+    #expect(role.step(primary(), now: .zero) == .open)
+    role.finish(now: .zero)
+    #expect(role.step(primary(), now: at(600_000)) == nil && role.duty == .changes)
+    role.confirm()
+    #expect(role.step(primary(), now: at(600_001)) == .promote)
+  }
+
+  @Test("a primary that is behind a secondary stops its writer at once, and starts none")
+  func primaryBehind() {
+    var (role, behind) = (RoleController(host: "a"), primary { $0.isBehind = true })
+    role.confirm()
+    for (inputs, action) in [
+      (primary(), RoleController.Action.open), (primary(), .promote), (behind, .demote(isGraceful: false)),
+      (behind, .open),
+    ] {
+      #expect(role.step(inputs, now: .zero) == action)
+      role.finish(now: .zero)
+    }
+    behind.region?.waitsForSecondary = false
+    #expect(role.step(behind, now: at(600_000)) == nil && role.duty == .changes)
   }
 
   @Test("a failover within a running primary Region does not wait for a secondary")
   func hostFailoverInRegion() {
-    var (role, inputs) = (RoleController(host: "b"), primary { $0.waitsForSecondary = true })
+    var (role, inputs) = (RoleController(host: "b"), primary())
     inputs.hasWriterElsewhere = true
     #expect(role.step(inputs, now: .zero) == nil)
     (inputs.assignment, inputs.hasWriterElsewhere) = (WriterAssignment(term: 2, host: "b"), false)

@@ -58,6 +58,33 @@ import Testing
     let members = record.members.map { "\($0.name) \($0.address) \($0.isCounted)" }
     #expect(members == ["us-east-1 east:7000 false", "eu-west-1 west:7000 true"])
   }
+  @Test("a primary's limits follow the state, and what a shorter state has left of them is ignored")
+  func deliveriesAreReadAndWrittenAsAtFirst() throws {
+    let (first, limits): ([UInt8], [UInt8]) = (try fixture("state"), try fixture("deliveries"))
+    #expect(try #require(try state(in: first + limits)).deliveries == nil)
+    var bytes: [UInt8] = first + limits
+    let length: Int = bytes.count - 16
+    (bytes[12], bytes[13]) = (UInt8(length % 256), UInt8(length / 256))
+    let state: RegionState = try #require(try state(in: bytes))
+    let deliveries: Deliveries = try #require(state.deliveries)
+    #expect(state.encoded == bytes && state.isBehind)
+    #expect(["us", "ap", "sa"].map(deliveries.limit) == [LSN(4000), .max, LSN(7)])
+    #expect(deliveries.ahead.map(\.region) == ["us"] && deliveries.ahead.map(\.position) == [Self.position])
+  }
+  @Test("the limits of a primary last through its own openings, and yield to those of a release that kept none")
+  func deliveriesAfterOpenings() {
+    let voided: [LSNRange] = (1...4).map { LSNRange(after: LSN($0 * 1000), through: LSN($0 * 1000 + 500)) }
+    func open(_ count: Int, after stored: Deliveries?) -> Deliveries {
+      Deliveries(after: stored, voided: Array(voided.prefix(count)), vdl: voided[count - 1].through.advanced(by: 2))
+    }
+    var first: Deliveries = Deliveries(voided: [voided[0]])
+    first.lift("us")
+    #expect(open(1, after: first).limit(of: "us") == LSN(1502))
+    let second: Deliveries = open(2, after: first)
+    #expect(second.limit(of: "us") == LSN(2000) && second.limit(of: "ap") == .zero)
+    #expect(open(3, after: second).limit(of: "us") == LSN(2000))
+    #expect(open(4, after: second).limit(of: "us") == LSN(4000) && open(4, after: nil).limit(of: "ap") == LSN(4000))
+  }
   @Test func theMirrorMarkIsReadAndWrittenAsAtFirst() throws {
     var bytes = try fixture("mirror-mark")
     let mark = try #require(try MirrorMark.load { _ in bytes })

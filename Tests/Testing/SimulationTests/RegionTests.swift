@@ -16,6 +16,7 @@ import Testing
     #expect(counts.resumptions > 0 && counts.comparisons > 0 && counts.logsLost > 0)
     #expect(counts.spools > 0 && counts.releases > 0 && counts.fullWindows > 0)
     #expect(counts.switchovers > 0 && counts.failovers > 0 && counts.detachments > 0)
+    #expect(counts.rollbacks > 0 && counts.rollbacksPassed > 0)
     #expect(counts.gateWaits > 0 && counts.boundedLosses > 0)
     #expect(counts.copies > 0 && counts.rejoins > 0 && counts.hostFailovers > 0)
     #expect(counts.recordsCompared > 0 && counts.restarts > 0 && counts.repeats > 0 && counts.openingsInGaps > 0)
@@ -32,6 +33,7 @@ import Testing
       case .gateForgetsEarliest: "lost too much"
       case .openGapAtWill, .voidNothingInGap, .promoteWithoutJump, .rejoinWithoutOwnRanges: "conflicting logs"
       case .shipAboveVDL, .omitCopyDelta: "not a prefix"
+      case .trustLowerLSNs: "rollback"
       case .foldAboveFloor: "log lost"
       case .followerVoidsAboveVDL: "diverged log"
       }

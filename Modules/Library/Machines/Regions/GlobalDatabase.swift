@@ -43,8 +43,8 @@ public final class GlobalDatabase: Sendable {
   /// The volumes record which Region is the primary; in a new database it is the first Region.
   ///
   /// The call returns when all instances accept connections. A new secondary Region first has to copy all pages of the
-  /// primary. If the recorded primary is not in the configuration, the call warns and returns without a writer, so that
-  /// you can call `failover(to:allowingLoss:)`.
+  /// primary. If a recorded Region is not in the configuration, or the primary has older data than a secondary, the
+  /// call warns and returns without a writer, so that you can call `failover(to:allowingLoss:)`.
   ///
   /// - Throws: `.refused` if there are more than 11 Regions, if two Regions share a name or a storage location, if the
   ///   link's delay is outside 0 to 1 s or its loss rate outside 0 to 0.5, or if the recovery point objective is
@@ -56,8 +56,7 @@ public final class GlobalDatabase: Sendable {
     do throws(ClusterError) {
       for name in database.regions { try await database.begin(name, mayFound: name == database.regions.first) }
       for host in database.hosts { try await host.awaitRole(ClusterStart()) }
-      if !database.reportMissingPrimary() {
-        try await database.awaitInstances()
+      if !database.reportMissingPrimary(), try await database.awaitInstances() {
         try await database.apply(database.clusters[0].recoveryPoint)
       }
     } catch {
@@ -88,9 +87,16 @@ public final class GlobalDatabase: Sendable {
     running.withLock { $0.hosts.append(host) }
   }
   /// Waits until all instances are available, and throws if problems are reported for a minute without interruption.
-  private func awaitInstances() async throws(ClusterError) {
+  ///
+  /// - Returns: False if the primary waits for something that only the caller can change.
+  private func awaitInstances() async throws(ClusterError) -> Bool {
     var problemSince: Instant?
     while !hosts.allSatisfy({ $0.cluster.offered.allSatisfy(\.member.isAvailable) }) {
+      if let host = leading, host.reasonForWaiting != nil, let state = host.replicator.view.state,
+        state.isBehind || state.record.members.contains(where: { !regions.contains($0.name) })
+      {
+        return false
+      }
       let failure = hosts.flatMap(\.cluster.recentEvents).last { $0.level != .info }
       let problem = hosts.compactMap(\.report.trouble).first ?? failure.map { "\($0)" }
       problemSince = problem == nil ? nil : problemSince ?? SystemClock.now
@@ -99,6 +105,7 @@ public final class GlobalDatabase: Sendable {
       }
       do { try await Task.sleep(for: .milliseconds(5)) } catch { throw .stopped }
     }
+    return true
   }
   /// Applies the configured recovery point objective, which overrides the stored one at each start.
   private func apply(_ point: RecoveryPoint?) async throws(ClusterError) {
@@ -231,7 +238,7 @@ public final class GlobalDatabase: Sendable {
     _ = route()
     await lost.stop()
   }
-  /// Restarts a Region after `lose(_:)`, and returns when it has become the primary or a secondary.
+  /// Restarts a Region after `lose(_:)`, and returns when it is a secondary, or a primary that writes or waits.
   ///
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is running; and the errors of its start.
   public func restore(_ region: String) async throws(ClusterError) {

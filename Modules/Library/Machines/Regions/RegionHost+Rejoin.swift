@@ -19,7 +19,8 @@ extension RegionHost {
     let view = replicator.view
     if let state = view.state, let position = state.position, record.term != state.record.term {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn
-      let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
+      let fork: GlobalRecord.Fork? = state.hasLostHistory(before: record) ? nil : record.fork
+      let shared = fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
       if shared.map({ lsn > $0 }) ?? true {
         // The operator is told the fork's LSN only on the old primary, whose backup is certain to contain that commit.
         // A secondary may have applied the commit together with later ones, in which case it cannot be restored

@@ -28,6 +28,9 @@ extension RegionHost {
   ///
   /// The old primary becomes a secondary when it learns of the failover.
   ///
+  /// A failover to the primary itself makes it accept writes if it waits for an unreachable secondary, or has returned
+  /// with older data than a secondary has. That secondary then saves its data in a snapshot, and follows the primary.
+  ///
   /// - Parameters:
   ///   - region: The new primary. If nil, it is the most up-to-date secondary that is reachable.
   ///   - allowingLoss: If false, nothing changes, and the error describes what would be lost.
@@ -153,15 +156,6 @@ extension RegionHost {
     }
   }
 
-  /// The warning for a primary Region that has reached no other Region since it started.
-  var unconfirmedMessage: String {
-    let problem =
-      "Region \(name) has reached no secondary since it started, so another Region may have become the primary"
-    return options.waitsForSecondary
-      ? problem + "; it accepts no writes until it reaches one, or is restarted with --no-wait-for-secondary"
-      : problem + "; it accepts writes, which are lost in that case (see --wait-for-secondary)"
-  }
-
   // MARK: Local requests
 
   private func performLocally(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
@@ -185,11 +179,16 @@ extension RegionHost {
       guard allowsLoss else {
         throw ManagementError(.refused, "a failover to \(name) needs --allow-data-loss. \(loss ?? "")")
       }
+      let isHistorySplit: Bool = !regionsAhead(in: state.record).isEmpty
       try await driver.serialized {
-        try await replicator.perform { machine throws(VolumeError) in
-          try machine.record(.failover)
-          try machine.promote()
+        // A primary that only waits keeps its term, because a new one could supersede that of its successor.
+        if !state.isPrimary || state.isBehind {
+          try await replicator.perform { machine throws(VolumeError) in
+            try machine.record(.failover)
+            try machine.promote(isHistorySplit: isHistorySplit)
+          }
         }
+        await driver.endWait(of: self)
       }
     }
     try await awaitWriter(in: successor)
@@ -223,6 +222,7 @@ extension RegionHost {
     guard state.isPrimary, successor != name else {
       throw ManagementError(.refused, "\(state.record.primary) is already the primary")
     }
+    if let reason = reasonForWaiting { throw ManagementError(.refused, "a switchover needs a writer. \(reason)") }
     guard watch.member(successor, of: state.record) != nil, replicator.view.secondaries[successor]?.position != nil
     else {
       throw ManagementError(

@@ -41,7 +41,7 @@ extension RegionHost {
       region.lsn = other.position == nil ? nil : other.vdl
       region.state =
         if member.name == record.primary {
-          other.writer?.isAvailable == true ? .writing : .changing
+          other.writer?.isAvailable == true ? .writing : other.isWaiting == true ? .waiting : .changing
         } else if other.position == nil {
           .copying
         } else if seen?.isConnected != true {
@@ -71,9 +71,10 @@ extension RegionHost {
   /// Returns the requested Region, or else the most up-to-date secondary.
   func successor(_ wanted: String?, _ record: GlobalRecord) throws(ManagementError) -> String {
     if let wanted { return wanted }
-    guard let best = candidates(record).first else {
-      throw ManagementError(
-        .refused, "no reachable secondary has finished its initial copy; see `borealis global status`")
+    let (all, ahead) = (candidates(record), regionsAhead(in: record))
+    guard let best = all.first(where: { ahead.contains($0.name) }) ?? all.first else {
+      let advice: String = reasonForWaiting.map { ". \($0)" } ?? "; see `borealis global status`"
+      throw ManagementError(.refused, "no reachable secondary has finished its initial copy" + advice)
     }
     return best.name
   }
@@ -81,14 +82,15 @@ extension RegionHost {
   /// Describes for the operator which commits a failover to this Region would lose.
   func describeLoss(_ state: RegionState) throws(ManagementError) -> String {
     let (record, old) = (state.record, state.record.primary)
-    guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is already the primary") }
     guard let position = state.position else {
       throw ManagementError(.refused, "\(name) has not finished its initial copy")
     }
+    if let loss = describeLossOfWaitingPrimary(state) { return loss }
+    guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is already the primary") }
     var sentences = [
       "A failover loses what \(old) committed after \(position.time > 0 ? utc(position.time) : "\(name) was copied")."
     ]
-    if watch.member(old, of: record) != nil {
+    if watch.member(old, of: record) != nil, reasonForWaiting == nil {
       sentences.append("\(old) is still reachable, so a switchover would lose nothing.")
     } else if let last = watch.last(old, of: record), last.report.record?.term == position.term {
       let seconds = SystemClock.now.nanoseconds(since: last.at) / 1_000_000_000

@@ -37,11 +37,13 @@ public final class RegionHost: Sendable {
     /// the directory is nil, the instructions are only posted as an event, and without a backup those commits cannot be
     /// recovered.
     public var directory: String?
-    /// Whether a primary that starts accepts no writes until it reaches another Region of its global database.
+    /// Whether a primary that was down as a whole accepts no writes until it has reached the other Regions.
     ///
-    /// A failover may have replaced the primary while it was down, which it can learn only from another Region. By
-    /// default, the primary waits for 3 seconds, and then accepts writes with a warning.
-    public var waitsForSecondary = false
+    /// Only they know whether a failover has replaced it, or whether its volume is an older copy. A failover to the
+    /// primary itself ends the wait. If the value is false, it waits for 3 seconds, and then writes with a warning.
+    public var waitsForSecondary = true
+    /// Whether the RDS API manages the Region, so that messages name its operations instead of commands.
+    package var isManaged: Bool = false
     /// Whether the Region may create a global database if none of the Regions in `following` belongs to one.
     ///
     /// If the value is nil, the Region may do so only if `following` is empty.
@@ -69,8 +71,6 @@ public final class RegionHost: Sendable {
     var forwarded: (term: Term, lsn: LSN, here: LSN?)?
     /// The reason why this Region cannot assume a role, which makes its start fail.
     var refusal: String?
-    /// Whether this Region has started as the primary, and accepts no writes until it has reached a secondary.
-    var isWaiting = false
     /// Whether this process *holds* the Region's volume, that is, has opened or is opening the volume for writing.
     ///
     /// It is always true if the Region has no other hosts.
@@ -218,9 +218,8 @@ public final class RegionHost: Sendable {
     var openedAt: Instant?
     while true {
       let (known, (refusal, problem)) = (replicator.view.state, state.withLock { ($0.refusal, $0.report.trouble) })
-      if known?.isPrimary == false || gate.isHolding || state.withLock({ $0.report.writer != nil || $0.isWaiting }) {
-        return
-      }
+      let hasRole: Bool = state.withLock { $0.report.writer != nil || $0.report.isWaiting == true }
+      if known?.isPrimary == false || gate.isHolding || hasRole { return }
       if replicator.view.epoch != nil { openedAt = openedAt ?? SystemClock.now }
       let isLate = known == nil && openedAt.map { SystemClock.now > $0.advanced(byMilliseconds: 30_000) } == true
       guard refusal == nil, !isLate, !start.isGivenUp, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
@@ -313,6 +312,7 @@ public final class RegionHost: Sendable {
         lagMilliseconds: lag.flatMap { $0 == now ? nil : Double($0) / 1e6 }, bytesSent: one.value.bytesSent)
     }
     report.areCommitsWaiting = gate.isHolding
+    report.ahead = view.state?.isBehind == true ? view.state?.deliveries?.ahead.map(\.region) : nil
     report.sessions = state.withLock { $0.remote }?.sessions ?? []
     report.trouble = report.trouble ?? view.problem
     report.process = rpc.processReport
@@ -337,7 +337,7 @@ public final class RegionHost: Sendable {
 
   // MARK: Forwarded commits
 
-  /// Whether the clients of a secondary Region reach the primary's server; disabling it closes their connections.
+  /// Whether the clients of a secondary Region reach the primary's server, or else a local reader.
   package var forwardsWrites: Bool {
     get { state.withLock { $0.forwardsWrites } }
     set { if state.withLock({ Swift.exchange(&$0.forwardsWrites, with: newValue) }) != newValue { driver.wake() } }

@@ -40,6 +40,10 @@ struct RegionReport: Sendable, Codable {
   var writer: HostReport.Instance?
   var secondaries: [String: Secondary] = [:]
   var areCommitsWaiting = false
+  /// True if this primary accepts no writes until it reaches its secondaries or an operator decides; see `trouble`.
+  var isWaiting: Bool?
+  /// The secondaries that have commits which this primary has lost, if there are any.
+  var ahead: [String]?
   /// The SQL sessions that this Region has opened on the primary for write forwarding.
   ///
   /// The primary closes a session when it is no longer listed here.
@@ -60,6 +64,7 @@ struct RegionReport: Sendable, Codable {
   func changesRoles(since old: RegionReport) -> Bool {
     (record, joining, epoch, address) != (old.record, old.joining, old.epoch, old.address)
       || (writer?.isAvailable, writer?.run) != (old.writer?.isAvailable, old.writer?.run)
+      || (isWaiting, ahead) != (old.isWaiting, old.ahead)
   }
 }
 

@@ -180,7 +180,13 @@ final class Replicator: Sendable {
         }
       }
     }
-    let machine = try Machine(name, on: replicated, seed: .random(in: 0...UInt64.max))
+    var machine = try Machine(name, on: replicated, seed: .random(in: 0...UInt64.max))
+    // The writer starts once the view has this epoch, so a secondary that is ahead must be noticed before that.
+    if machine.isPrimary {
+      var none: [Machine.Outgoing] = []
+      observeSecondaries(&machine)
+      _ = try machine.step(now: SystemClock.now, into: &none)
+    }
     gate.hidesCommits = machine.state?.isWhole == false
     let isEmpty = machine.state == nil && replicated.span(from: PageID(object: ObjectID(1), index: 0)) == nil
     published.withLock { ($0.isEmpty, $0.vdl, $0.problem) = (isEmpty && !replicated.inherits, volume.vdl, nil) }
@@ -207,11 +213,13 @@ final class Replicator: Sendable {
       defer { inbox.messages = [] }
       return inbox.messages[...]
     }
+    observeSecondaries(&machine)
     while !machine.isFull, let (peer, bytes) = messages.popFirst() {
       // Accept messages only from the host that opened its Region's volume last. A host that it has replaced may keep
       // sending for some seconds.
       guard let report = watch.report(of: peer), let record = machine.state?.record,
-        report.record?.identity == record.identity, watch.member(report.name, of: record)?.peer ?? peer == peer
+        report.record?.identity == record.identity, watch.member(report.name, of: record)?.peer ?? peer == peer,
+        !machine.isPrimary || machine.secondary(report.name).isChecked
       else { continue }
       guard let message = RegionMessage(bytes) else {
         rpc.countDropped(from: peer)
@@ -233,6 +241,17 @@ final class Replicator: Sendable {
     }
     if isBusy || !messages.isEmpty { return 0 }
     return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sendInterval : Self.idleInterval
+  }
+
+  /// Passes a primary the positions of the reachable Regions, except those that know of a later term.
+  private func observeSecondaries(_ machine: inout Machine) {
+    guard machine.isPrimary, let record = machine.state?.record else { return }
+    for member in record.members where member.name != name {
+      guard let report = watch.member(member.name, of: record)?.report, let term = report.record?.term,
+        term <= record.term
+      else { continue }
+      machine.observe(report.position, of: member.name)
+    }
   }
 
   private func logInterruption(_ interruption: Machine.Interruption, at position: GlobalPosition?) {
@@ -269,6 +288,7 @@ final class Replicator: Sendable {
       if secondary.position?.lsn ?? 0 >= next.vdl.value { next.caughtUpAt[member.name] = SystemClock.wallClock }
     }
     published.withLock { [next] in $0 = next }
-    if epoch != nil || state?.record != before?.record || next.isReadable != wasReadable { driver.wake() }
+    let hasChanged: Bool = state?.record != before?.record || state?.isBehind != before?.isBehind
+    if epoch != nil || hasChanged || next.isReadable != wasReadable { driver.wake() }
   }
 }

@@ -34,7 +34,7 @@ struct RegionMembership: Sendable {
 // record. Its role controller is in the state `writing` if the writer's engine runs, and in the state `holding` if only
 // replication uses the volume.
 extension RoleDriver {
-  /// Dials the other Regions, and returns this Region's role and term, and whether it reaches the others.
+  /// Dials the other Regions, and returns this Region's role and term, and what it has learned from the others.
   func observe(_ region: RegionHost) -> RoleController.Region {
     let (view, others, record) = (region.replicator.view, region.watch.present, region.record)
     let isHolder = controller.state != .following
@@ -50,15 +50,13 @@ extension RoleDriver {
     inputs.waitsForSecondary = region.options.waitsForSecondary
     if view.epoch != nil, view.epoch == cluster.openedVolume?.epoch {
       inputs.role = view.state?.isPrimary == true ? .primary : .secondary
+      inputs.isBehind = view.state?.isBehind == true
+      inputs.hasCheckedAll = inputs.role == .primary && view.secondaries.values.allSatisfy(\.isChecked)
     }
     membership.later = others.compactMap(\.report.record).filter { other in record.map(other.supersedes) ?? false }
       .max { ($0.term, $0.revision) < ($1.term, $1.revision) }
     guard let record else { return inputs }
     (inputs.term, inputs.isSuperseded) = (record.term.nonce, membership.later.map { $0.term != record.term } ?? false)
-    let reached = record.members.filter { $0.name != region.name }.map {
-      region.watch.member($0.name, of: record) != nil
-    }
-    inputs.reach = !reached.contains(false) ? .allRegions : reached.contains(true) ? .someRegions : .noRegion
     // `record` was read after `view`. If the term has changed in between, this Region may no longer be the primary.
     if view.state?.record.term != record.term, inputs.role == .primary { inputs.role = .unknown }
     return inputs
@@ -234,13 +232,17 @@ extension RoleDriver {
   func report(_ region: RegionHost) {
     let (view, isUnconfirmed) = (region.replicator.view, controller.isUnconfirmed(now: SystemClock.now))
     let writer = cluster.offered.first { $0.member.role == .writer && ($0.member.isAvailable || $0.isDraining) }
-    let problem = membership.problem ?? (isUnconfirmed ? region.unconfirmedMessage : nil)
-    let isWaiting = isUnconfirmed && region.options.waitsForSecondary
+    let behind: String? = region.behindMessage(view.state)
+    let problem = membership.problem ?? behind ?? (isUnconfirmed ? region.unconfirmedMessage(view) : nil)
+    let isWaiting = behind != nil || isUnconfirmed && region.options.waitsForSecondary
     let hasChanged = region.state.withLock { [failure] state in
       defer { state.report.writer = writer.map(HostReport.Instance.init) }
-      (state.report.trouble, state.isWaiting) = (membership.problem ?? failure ?? problem, isWaiting)
+      (state.report.trouble, state.report.isWaiting) = (
+        membership.problem ?? failure ?? problem, isWaiting ? true : nil
+      )
       return state.report.writer?.isAvailable != writer?.member.isAvailable
     }
+    cluster.setReasonForNoWriter(region.reasonForWaiting)
     if let problem, problem != membership.logged.problem {
       if membership.problem == nil {
         cluster.post(.primaryUnconfirmed, problem)

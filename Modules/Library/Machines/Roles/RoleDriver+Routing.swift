@@ -68,6 +68,7 @@ extension RoleDriver {
     let writer = offered.first { $0.member.role == .writer && $0.member.isAvailable }?.member.instance
     if let region {
       var remote: RemoteInstance?
+      cluster.setClientsReadOnly(!region.forwardsWrites && region.record.map { $0.primary != region.name } == true)
       if let primary = region.primary, var instance = primary.report.writer, let term = primary.report.record?.term {
         // The routers need an address. The cluster's own queries do not, so they still reach the primary.
         if !region.forwardsWrites { instance.address = nil }

@@ -160,6 +160,11 @@ actor RoleDriver {
     controller.finish(failing: kind, now: SystemClock.now)
     wake()
   }
+  /// Lets a primary Region write without having reached the others, and removes the wait from its report at once.
+  func endWait(of region: RegionHost) {
+    controller.confirm()
+    report(region)
+  }
   /// Records why the last action or change has failed, or that none has, and reports a new reason as an event.
   func note(failure new: String?) {
     if let new, new != failure, region?.rpc.isClosed != true {
@@ -189,7 +194,7 @@ actor RoleDriver {
       guard isOpen, let region else { return nil }
       let view = region.replicator.view
       if view.epoch == cluster.openedVolume?.epoch {
-        return view.state?.isPrimary == true ? nil : "another Region is the primary"
+        return view.state?.isPrimary == true ? region.behindMessage(view.state) : "another Region is the primary"
       }
       region.replicator.wake()
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(1))) != nil else {

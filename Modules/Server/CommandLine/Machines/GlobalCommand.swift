@@ -52,6 +52,9 @@ struct GlobalCommand: ParsableCommand {
       discussion: """
         Without --allow-data-loss, the command only reports what would be lost. When the old primary comes back, it saves \
         its unreplicated commits in a snapshot and becomes a secondary.
+
+        Name the primary itself to make it accept writes while it waits for an unreachable secondary, or after it has \
+        returned with older data. A secondary with later commits then saves them in a snapshot, and follows it.
         """)
     @Argument(help: "The directory of any running Region.") var directory: String
     @Argument(help: "The new primary. Default: the most up-to-date secondary.") var region: String?

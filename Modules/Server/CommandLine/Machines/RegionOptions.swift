@@ -29,7 +29,7 @@ struct RegionOptions: ParsableArguments {
   var follow: String?
   @Flag(
     inversion: .prefixedNo,
-    help: "When this Region starts as the primary, accept no writes until a secondary confirms that it still is.")
+    help: "When this Region starts as the primary, accept no writes until it reaches the others. Default: wait.")
   var waitForSecondary: Bool?
 
   /// Sets the name and the engine of a new secondary Region to those of the database at `--follow`; blocks.
@@ -65,7 +65,7 @@ struct RegionOptions: ParsableArguments {
     file.region = ClusterFile.Region(name: name, listen: address, follow: follow ?? known?.follow)
     file.listen = nil
     file.region?.bundle = known?.bundle
-    file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
+    file.region?.waitsForSecondary = waitForSecondary ?? known?.waitsForSecondary
   }
   /// Returns a loopback address with a free port.
   ///
@@ -104,7 +104,7 @@ struct HostRegionOptions: ParsableArguments {
   var follow: String?
   @Flag(
     inversion: .prefixedNo,
-    help: "When this Region starts as the primary, accept no writes until a secondary confirms that it still is.")
+    help: "When this Region starts as the primary, accept no writes until it reaches the others. Default: wait.")
   var waitForSecondary: Bool?
 
   func apply(to file: inout ClusterFile, hostAddress: TCPAddress) throws {
@@ -126,6 +126,6 @@ struct HostRegionOptions: ParsableArguments {
     let followed = try follow.map { try listed($0).map { try TCPAddress($0).description }.joined(separator: ",") }
     file.region = ClusterFile.Region(name: name, listen: address, follow: followed ?? known?.follow)
     file.region?.bundle = regionBundle.map { URL(fileURLWithPath: $0).standardizedFileURL.path } ?? known?.bundle
-    file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
+    file.region?.waitsForSecondary = waitForSecondary ?? known?.waitsForSecondary
   }
 }

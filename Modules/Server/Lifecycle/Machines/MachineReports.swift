@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSystem
 
@@ -29,6 +30,8 @@ final class MachineReports: Sendable {
   /// Called on a connection's thread when a machine's report differs from its previous one.
   let onChange = Callback<@Sendable (_ old: MachineReport?, _ new: MachineReport) -> Void>()
   private let received = Guarded<[String: Received]>([:])
+  /// When each member of a global cluster was last reported to have a writer, by its network.
+  private let regionWriters = Guarded<[String: ContinuousClock.Instant]>([:])
 
   /// Reads the configuration folder that `borealis join` has written, and begins to connect to the machines; blocks.
   convenience init(folder: String, isListening: Bool) throws {
@@ -53,6 +56,12 @@ final class MachineReports: Sendable {
   func recent(_ age: Duration = FleetView.hostTimeout) -> [Received] {
     all.values.filter { $0.silence < age }.sorted { $0.report.machine.name < $1.report.machine.name }
   }
+  /// Returns whether this process has heard of a writer of a global cluster's member within the last minute.
+  ///
+  /// A host that starts then only replaces that writer, and its Region was not down as a whole.
+  func hadRegionWriter(inNetwork network: String) -> Bool {
+    regionWriters.withLock { $0[network] }.map { platform.now - $0 < .seconds(60) } ?? false
+  }
   /// The client addresses of the etcd members, one for each zone.
   ///
   /// A zone in which no machine has recently reported that it runs etcd uses its first machine in `identity.members`.
@@ -74,6 +83,9 @@ final class MachineReports: Sendable {
       received[report.machine.name] = Received(
         peer: peer, report: report, time: platform.now, since: since ?? platform.now, sentAt: sent.wallClock)
       return old?.report
+    }
+    for host in report.hosts where host.ports?.writer != nil && host.ports?.region != nil {
+      regionWriters.withLock { $0[host.network] = platform.now }
     }
     if old?.peers != report.peers { dial(report.peers) }
     if old != report { onChange.current?(old, report) }

@@ -101,6 +101,7 @@ extension StepRunner {
       hasWriter = seen?.status?.instances.contains { $0.isWriter && $0.acceptsClients } == true
       // A secondary cluster has no writer, and its volume may know of that role before the catalog does.
       if seen?.status?.regions?.contains(where: { $0.isPrimary && !$0.isLocal }) == true { hasWriter = true }
+      if seen?.isWaitingPrimary == true { hasWriter = true }
       guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }
       if current.placement?.lacksQuorum == true { return true }
       return hasWriter || supervisor.isStopped || target.shouldRun && !ClusterTarget(current, in: catalog).shouldRun

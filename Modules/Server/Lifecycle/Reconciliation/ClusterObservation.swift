@@ -47,6 +47,8 @@ struct ClusterObservation: Sendable {
     return status == nil && !failing.isDisjoint(with: [.start, .directory])
   }
   var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
+  /// Whether the cluster is a primary that runs, but accepts no writes until it reaches a secondary or a user decides.
+  var isWaitingPrimary: Bool { localRegion.map { $0.isPrimary && $0.state == .waiting } ?? false }
   /// The version of the servers that run.
   var engineVersion: String? { status?.instances.first(where: \.isAvailable)?.engineVersion }
   func instance(_ id: String) -> ClusterStatus.Instance? { status?.instances.first { $0.identifier == id } }

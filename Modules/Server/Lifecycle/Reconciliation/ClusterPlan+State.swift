@@ -76,7 +76,7 @@ extension ClusterPlan {
     guard instance.hasBeenAvailable else { return .creating }
     if cluster.status == .upgrading { return .upgrading }
     if target.isPaused { return .available }
-    guard let found = seen.instance(instance.id) else { return .starting }
+    guard let found = seen.instance(instance.id), !seen.isWaitingPrimary else { return .starting }
     if isModified(instance) || seen.modifying == .instance(instance.id) || needsRestart { return .modifying }
     if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }
     guard cluster.isApplyingParameters else { return .available }

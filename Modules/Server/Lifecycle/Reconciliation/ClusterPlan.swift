@@ -155,7 +155,13 @@ struct ClusterPlan {
     return steps
   }
 
+  private func formerRegionSteps(_ status: ClusterStatus) -> [ClusterStep] {
+    let gone = (status.regions ?? []).filter { $0.state == .silent && !target.regions.contains($0.name) }
+    return gone.map { .forgetRegion($0.name) }
+  }
   private func steps(for status: ClusterStatus) -> [ClusterStep] {
+    // A primary must not wait for a secondary that was removed while one of the two was down.
+    if seen.isWaitingPrimary, needsProcess, let step = formerRegionSteps(status).first { return [step] }
     guard record.phase == .created, !record.needsCleaning else {
       // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
       let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.state != .copying
@@ -189,10 +195,7 @@ struct ClusterPlan {
       if let values = changes[subject] { steps.append(.set(subject, values)) }
     }
     if hasOtherNames, record.placement == nil { steps.append(.setNames) }
-    if record.placement != nil, seen.localRegion?.state == .writing {
-      let gone = (status.regions ?? []).filter { $0.state == .silent && !target.regions.contains($0.name) }
-      steps += gone.map { .forgetRegion($0.name) }
-    }
+    if record.placement != nil, seen.localRegion?.state == .writing { steps += formerRegionSteps(status) }
     if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,
       let running = seen.engineVersion,
       !running.hasPrefix("\(known).")

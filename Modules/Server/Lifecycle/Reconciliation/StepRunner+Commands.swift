@@ -19,7 +19,7 @@ extension StepRunner {
     case .patch: try process.perform(EngineOperation.patch())
     case .upgrade(let version): return try finish(command, failure: try upgrade(to: version))
     case .promote(let allowsDataLoss):
-      if plan.seen.localRegion?.isPrimary != true {
+      if plan.seen.localRegion?.isPrimary != true || allowsDataLoss && plan.seen.isWaitingPrimary {
         if allowsDataLoss, supervisor.store.current.isFailoverOutdated(of: record, now: platform.wallClock) {
           return try finish(
             command, failure: "it is over two minutes old, or the primary has changed. Request it again")

@@ -29,7 +29,8 @@ extension Supervisor {
     let peer: String? = catalog.peer(owning: member.id)
     let (isPrimary, isLeaving): (Bool, Bool) = (global.members.first == member.id, member.commands.contains(.detach))
     if change.kind != .removal {
-      guard !isPrimary, !isLeaving else {
+      let endsWait: Bool = change.kind == .failover && observation(of: member.id)?.isWaitingPrimary == true
+      guard !isPrimary || endsWait, !isLeaving else {
         throw member.stateError("is not a secondary of \(global.identifier); choose a secondary cluster.")
       }
       for needed in [member] + members.prefix(change.kind == .failover ? 0 : 1) {

@@ -87,6 +87,9 @@ extension Catalog {
         cluster.databaseName = cluster.databaseName ?? global.databaseName
       }
     }
+    // As in Aurora, a member forwards writes only on request. Those that an earlier release added have nil, and do.
+    cluster.forwardsWrites = cluster.forwardsWrites ?? false
+    update(cluster: cluster.id) { $0.forwardsWrites = $0.forwardsWrites ?? false }
     globalClusters[index].members.append(cluster.id)
   }
 
@@ -224,7 +227,8 @@ extension LifecycleService {
   /// Begins to make a secondary cluster the primary.
   ///
   /// A switchover needs the current primary and loses no commit. With `allowsDataLoss`, the secondary takes over with
-  /// the commits that it has, even if the primary cannot be reached.
+  /// the commits that it has, even if the primary cannot be reached. A failover to a primary that waits for a secondary,
+  /// or has older data than one, makes it accept writes.
   @discardableResult
   public func promoteCluster(
     _ cluster: String, in region: String, ofGlobalCluster identifier: String, allowsDataLoss: Bool = false

@@ -153,6 +153,7 @@
         file.isBegun = old.map(\.isBegun) ?? true
         // The parameters of a secondary cluster come from its primary, to which their removal would spread as an edit.
         if network.service?.global?.isSecondary == true { file.parameters = old?.parameters }
+        if machines.hadRegionWriter(inNetwork: order.network) { file.region?.waitsForSecondary = false }
         file.bundle = machines.bundle
         for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
         try ServiceDirectory.install(for: file, in: directory, keepsPassword: order.keepsPassword) { name in
