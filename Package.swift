@@ -641,7 +641,8 @@ let package = Package(
       name: "ControlTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisEncryption", "BorealisMachines",
-        "BorealisRouter", "BorealisService", "BorealisServiceLifecycle", "BorealisSystem", "BorealisTestSupport",
+        "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisServiceLifecycle", "BorealisSystem",
+        "BorealisTestSupport",
       ],
       path: "Tests/Library/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/Base/CoreTests"),

@@ -163,12 +163,14 @@ package final class ControlExecutor: SQLExecutor {
 
   /// Cancels the running statement and keeps the session, or gives the session up if the cluster has not reacted.
   package func interrupt() {
-    guard isRunning else { return }
-    let (now, first): (Int, Int?) = (time(nil), interruptedAt)
-    interruptedAt = first ?? now
-    if now - (first ?? now) <= Self.cancellationSeconds, client.cancelStatement() { return }
-    // Without a request in progress, the statement is either still being sent or has just ended.
-    if first != nil { client.interrupt() }
+    guard let first = interruptedAt else { return _ = requestCancellation() }
+    if isRunning, time(nil) - first > Self.cancellationSeconds { client.interrupt() }
+  }
+  /// Asks the cluster to cancel the running statement, and returns false if none has been sent.
+  package func requestCancellation() -> Bool {
+    guard isRunning, client.cancelStatement() else { return false }
+    interruptedAt = time(nil)
+    return true
   }
 
   /// Makes the cluster's writer import a database from a local file.

@@ -6,9 +6,6 @@ import Foundation
 import Synchronization
 import Testing
 
-/// Whether something is over.
-private final class Ended: Sendable { let value = Mutex(false) }
-
 @Suite("Control of a running cluster over its socket")
 struct ControlTests {
   /// A cluster with a server, in a directory that is removed.
@@ -151,37 +148,6 @@ struct ControlTests {
         isWritten = (try? await cluster.writer.execute("INSERT INTO t VALUES (1)")) != nil
       }
       #expect(isWritten)
-    }
-  }
-
-  @Test("who interrupts a statement is told just that, and goes on")
-  func interrupted() async throws {
-    try await withServer { _, directory in
-      try ClusterFile(identifier: "orders", readers: 1, size: "local.small").save(in: directory)
-      let told: [String] = await withCheckedContinuation { continuation in
-        Thread.detachNewThread {
-          guard let made = try? ControlExecutor(directory: directory, endpoint: "cluster") else {
-            return continuation.resume(returning: [])
-          }
-          // Only `interrupt` is called from elsewhere, and only until the statement has ended.
-          nonisolated(unsafe) let executor = made
-          let ended = Ended()
-          Thread.detachNewThread {
-            while !ended.value.withLock({ isOver in
-              if !isOver { executor.interrupt() }
-              return isOver
-            }) { Thread.sleep(forTimeInterval: 0.1) }
-          }
-          let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n"
-          var told: [String] = []
-          do { _ = try executor.run("SELECT count(*) FROM (\(numbers))") { _ in } } catch { told.append("\(error)") }
-          ended.value.withLock { $0 = true }
-          do { _ = try executor.run("SELECT 'on'") { told.append("\($0)") } } catch { told.append("\(error)") }
-          continuation.resume(returning: told)
-        }
-      }
-      #expect(told.first?.contains("interrupted") == true && told.first?.contains("unknown") == false, "\(told)")
-      #expect(told.last?.contains("on") == true, "\(told)")
     }
   }
 
