@@ -140,6 +140,8 @@ let package = Package(
     .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/Base/System", exclude: ["C"]),
     .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
     .target(name: "BorealisParsing", dependencies: ["BorealisSystem"], path: "Modules/Base/Parsing"),
+    .target(
+      name: "BorealisDiskSpace", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/DiskSpace"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
 
@@ -195,7 +197,8 @@ let package = Package(
     .target(
       name: "BorealisVolumeHost",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisGlobal", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisArchive", "BorealisCore", "BorealisDiskSpace", "BorealisGlobal", "BorealisMetadataStore",
+        "BorealisReplicationPolicy",
         "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisWire", "CBorealisSystem",
       ], path: "Modules/Storage/VolumeHost"),
     .target(
@@ -247,7 +250,8 @@ let package = Package(
       name: "BorealisCluster",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
-        "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider",
+        "BorealisCore", "BorealisCost", "BorealisDiskSpace", "BorealisEndpointResolver", "BorealisInstanceHost",
+        "BorealisKeyProvider",
         "BorealisMetadataStore", "BorealisModelEndpoint", "BorealisReplicationPolicy", "BorealisStorageBackend",
         "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost",
@@ -320,7 +324,8 @@ let package = Package(
     .target(
       name: "BorealisFileStorageBackend",
       dependencies: [
-        "BorealisCore", "BorealisStorageBackend", "BorealisSystem", "CBorealisFlushRing", "CBorealisSystem",
+        "BorealisCore", "BorealisDiskSpace", "BorealisStorageBackend", "BorealisSystem", "CBorealisFlushRing",
+        "CBorealisSystem",
       ], path: "Plugins/StorageBackend/Files", exclude: ["C"]),
     .systemLibrary(name: "CBorealisRADOS", path: "Plugins/StorageBackend/RADOS/C", providers: [.apt(["librados-dev"])]),
     .target(
@@ -336,7 +341,7 @@ let package = Package(
       name: "BorealisEtcd", dependencies: ["BorealisHTTPClient", "BorealisMetadataStore", "BorealisSystem"],
       path: "Plugins/MetadataStore/Etcd"),
     .target(
-      name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
+      name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisDiskSpace", "BorealisSystem"],
       path: "Plugins/BackupSink/Directory"),
     .target(
       name: "BorealisS3",
@@ -473,7 +478,8 @@ let package = Package(
     .target(
       name: "BorealisMachines",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisParsing", "BorealisSystem",
+        "Borealis", "BorealisDiskSpace", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership",
+        "BorealisParsing", "BorealisSystem",
         "BorealisTCP",
       ],
       path: "Modules/Library/Machines"),
@@ -508,7 +514,8 @@ let package = Package(
       name: "BorealisLifecycle",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisCrypto",
-        "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd", "BorealisKeepalive", "BorealisMachines",
+        "BorealisDatabaseServer", "BorealisDiskSpace", "BorealisEncryption", "BorealisEtcd", "BorealisKeepalive",
+        "BorealisMachines",
         "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisService",
         "BorealisSystem", "CBorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
@@ -635,7 +642,10 @@ let package = Package(
       ], path: "Tests/ControlPlane/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests",
-      dependencies: ["Borealis", "BorealisCluster", "BorealisInstanceHost", "BorealisSystem", "BorealisTestSupport"],
+      dependencies: [
+        "Borealis", "BorealisCluster", "BorealisDiskSpace", "BorealisInstanceHost", "BorealisSystem",
+        "BorealisTestSupport",
+      ],
       path: "Tests/ControlPlane/ClusterTests"),
     .testTarget(
       name: "ControlTests",

@@ -24,7 +24,7 @@ public struct Backup: ClusterPart {
   public var place: BackupDestination?
   /// The retention period, within which any commit can be restored; it must be within `windows`.
   ///
-  /// The restorable window shrinks if the destination runs out of space.
+  /// If the destination runs out of space, the oldest backups are given up, which `BackupStatus.givenUpBefore` shows.
   public var window: Duration
   /// The longest time that a commit waits before it is sent to the destination.
   ///
@@ -83,6 +83,7 @@ extension ClusterConfiguration {
       place: place, places: KnownPlaces([place] + others), cluster: identifier,
       engine: engine, window: backup.window, interval: backup.interval)
     (settings.isOn, settings.copiesSource, settings.onPosition) = (backup.isOn, backup.place != nil, backup.onPosition)
+    settings.beside = beside
     settings.scrubSchedule.withLock { $0 = ScrubSchedule(days: backup.scrubDays) }
     settings.objection = backup.objection
     backup.adjust(&settings)

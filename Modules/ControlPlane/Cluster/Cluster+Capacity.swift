@@ -4,6 +4,7 @@ public import BorealisCost
 public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
+import BorealisDiskSpace
 import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisReplicationPolicy

@@ -113,7 +113,8 @@ extension Cluster {
   /// Starts a copy-on-write clone of this cluster as it was at `point`; neither cluster sees the other's later changes.
   ///
   /// The clone reads the pages that it has not changed from this cluster's backup, and places a hold on them. An
-  /// in-memory clone releases the hold when it stops.
+  /// in-memory clone releases the hold when it stops. If that backup is in this cluster's directory, a clone in files
+  /// keeps hard links to what it needs, or copies on another disk, so that it survives the deletion of that directory.
   ///
   /// - Parameters:
   ///   - configuration: The clone, on storage that has no volume yet. It uses this cluster's engine if it names none.
@@ -197,6 +198,11 @@ extension Cluster {
       let problem = await Task { await releaseHold(of: origin, in: history, places) }.value
       // If the destination refused to store the hold, no hold exists, so a failure to release it is not reported.
       return rejection == nil ? problem : nil
+    }
+    if !isEphemeral, let beside = configuration.storage.place.backupBeside?() {
+      do throws(BackupError) { try await places.keep(origin, in: beside) } catch {
+        throw BackupError(error.code, [error.description, await release()].compactMap(\.self).joined(separator: "; "))
+      }
     }
     let beginning = ClusterStart()
     do throws(ClusterError) {

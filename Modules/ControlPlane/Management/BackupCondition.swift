@@ -6,6 +6,8 @@ package struct BackupCondition: Sendable {
   package let damage: [BackupDamage]
   /// The time since which every object has been read or written, or nil if that is unknown.
   package let verifiedAt: UInt64?
+  /// The time before which commits of the retention period were given up for lack of space, or nil if none were.
+  package let givenUpBefore: UInt64?
   /// The names by which users know the snapshots, where they differ from the names in the backup.
   package var snapshotNames: [String: String] = [:]
   /// The schedule by which a scrub is overdue.
@@ -13,17 +15,20 @@ package struct BackupCondition: Sendable {
 
   package init(_ summary: BackupSummary) {
     (damage, verifiedAt) = (summary.damage.map { [$0] } ?? [], summary.contentsVerifiedAt)
+    givenUpBefore = summary.givenUpBefore
   }
   /// Returns nil if backups are disabled, or if the cluster has not listed its backup since it started.
   package init?(_ status: BackupStatus) {
     guard status.place != nil, status.verifiedAt != nil else { return nil }
     (damage, verifiedAt) = (status.damage.map { [$0] } ?? [], status.contentsVerifiedAt)
+    givenUpBefore = status.givenUpBefore
     schedule = ScrubSchedule(days: status.scrubDays)
   }
   /// Combines the histories of one cluster.
   package init(merging histories: [BackupCondition]) {
     let times = histories.compactMap(\.verifiedAt)
     (damage, verifiedAt) = (histories.flatMap(\.damage), times.count == histories.count ? times.min() : nil)
+    givenUpBefore = histories.compactMap(\.givenUpBefore).max()
   }
 
   /// Describes all damage.

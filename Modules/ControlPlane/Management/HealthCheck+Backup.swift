@@ -19,7 +19,7 @@ extension HealthCheck {
       return "the backup has no point that is known to be restorable"
         + (backup.fullCopyBytes == nil ? "" : "; a base backup is in progress")
     },
-    backupDamaged, objectsDamaged, scrubOverdue,
+    backupDamaged, objectsDamaged, scrubOverdue, windowShortened,
     backupRule("backup-behind", .critical) { check, backup, now in
       guard let age = backup.latest.map({ age(of: $0, now) }), age > check.maxBackupAge else { return nil }
       return "the latest restorable point is \(text(age)) old, and \(ByteCount(backup.backlogBytes)) of log is waiting"
@@ -47,12 +47,16 @@ extension HealthCheck {
   private static let scrubOverdue = backupRule("backup-scrub-overdue", .warning) { _, backup, now in
     BackupCondition(backup)?.scrubProblem(now: now)
   }
+  private static let windowShortened = backupRule("backup-window-shortened", .warning) { _, backup, _ in
+    backup.givenUpBefore.map(BackupStatus.shortening)
+  }
 
   /// Returns the findings for the backup of a cluster that is not running, the most severe first.
   package static func findings(in backup: BackupCondition, now: UInt64) -> [Finding] {
     let overdue = backup.scrubProblem(now: now).map { [scrubOverdue.finding($0)] } ?? []
+    let shortened = backup.givenUpBefore.map { [windowShortened.finding(BackupStatus.shortening(before: $0))] } ?? []
     return backup.pinProblems.map { backupDamaged.finding($0) }
-      + backup.objectProblems.map { objectsDamaged.finding($0) } + overdue
+      + backup.objectProblems.map { objectsDamaged.finding($0) } + overdue + shortened
   }
 
   private static func age(of time: UInt64, _ now: UInt64) -> Duration { .nanoseconds(now - min(now, time)) }

@@ -25,15 +25,15 @@ extension BackupDestination {
     let sink = DirectoryBackupSink(
       at: absolutePath, capacity: capacity?.value, keepingFree: reserve,
       mountRecord: cluster.map { $0 + "/backup.mount" })
-    return BackupDestination(absolutePath, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
+    var destination = BackupDestination(absolutePath, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
+    destination.directories = [absolutePath]
+    return destination
   }
   /// The default destination of a cluster that is stored in local files, which is the folder `backup` in its directory.
   ///
-  /// The backup may use up to a tenth of the disk.
+  /// When the disk fills, the oldest backups give way to the volume.
   public static func beside(_ directory: String) -> BackupDestination {
-    .directory(
-      directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) },
-      ofClusterIn: directory)
+    .directory(directory + "/backup", capacity: nil, ofClusterIn: directory)
   }
   /// Returns the absolute path, with symbolic links resolved in the part that exists.
   ///

@@ -25,6 +25,7 @@ extension BackupSource {
   ///   - isRecovery: Whether the original is lost. Known damage then causes only a warning, because the intact pages of
   ///     the latest commit are better than none. A replacement from the destination alone is always a recovery.
   ///   - formatLevel: The highest format level that the new volume may get.
+  ///   - keepsSources: Whether the cluster keeps the objects that it needs from backups in cluster directories.
   ///   - base: The configuration of a Swift program, which may supply the storage and the policy.
   /// - Returns: The new volume's origin. If the backup destination refused the hold and the cluster was created without
   ///   one, `rejection` is the destination's error.
@@ -32,7 +33,7 @@ extension BackupSource {
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
     adding lost: LostCommitFiles? = nil, isRecovery: Bool = false, formatLevel: Int = FormatLevel.supported,
-    over base: ClusterConfiguration? = nil
+    keepsSources: Bool = true, over base: ClusterConfiguration? = nil
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     new.isBegun = nil
@@ -76,6 +77,11 @@ extension BackupSource {
         onNote("verifying the backup before the new cluster takes the place of the original")
         try wait { try await history.verifyObjects(of: point, places) }
       }
+      // A temporary cluster does not outlive its source.
+      if expires == .max, keepsSources {
+        let (origin, beside): (VolumeOrigin, BackupDestination) = (held.origin, .beside(target.staging))
+        _ = try wait { try await places.keep(origin, in: beside) }
+      }
       try checkCancellation()
       try makeVolume(volume, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
@@ -102,6 +108,10 @@ extension BackupSource {
     try volume.inherit(origin.encoded)
     try lost?.apply(to: volume)
     try editVolume(volume)
+  }
+  /// Makes the cluster in `directory`, whose backup this is, independent of the directories of other clusters.
+  package func keepSources(in directory: String) throws {
+    try wait { try await history.keepSources(in: .beside(directory), places) }
   }
   /// Releases the hold of a cluster that no longer exists, if the backup can be reached.
   package func release(hold: String, warnsOnFailure: Bool = true) {

@@ -131,7 +131,8 @@ package struct BackupSource: Sendable {
       return
     }
     directory = written
-    programSources = ProgramObjects.of(written)?.sources ?? []
+    // The default destination has the cluster's kept sources, even if its backup is elsewhere.
+    programSources = (ProgramObjects.of(written)?.sources ?? []) + (file.backupTo == nil ? [] : [.beside(written)])
     end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
       // The cluster is asked to archive its latest commits. A failure is an error only if the point is `.latest`, or if

@@ -11,12 +11,13 @@ import BorealisCore
 /// process sees the announcement. If a collection is interrupted, the next one completes its work.
 package struct ArchiveCollection: Sendable {
   /// The data that is kept in addition to the objects that snapshots and holds need.
+  ///
+  /// Each choice keeps the newest base backup, so the last one is never deleted before its successor exists.
   package enum Kept: Sendable {
     /// Every commit from the time `since` on; the window starts later if it would exceed `budget` bytes.
     case window(since: UInt64, now: UInt64 = .max, budget: UInt64)
     /// The state at the end of the newest base backup.
     case newestBase
-    case nothing
   }
   package enum Step: Sendable {
     /// The driver reads all snapshots and holds, and passes them to the method `spare`.
@@ -36,6 +37,8 @@ package struct ArchiveCollection: Sendable {
   private var announcements: [String]
   /// The objects to delete, given the snapshots and holds that have been read so far.
   package private(set) var obsolete: Set<String>
+  /// The objects of the retention period that exceed the budget, and the time at which the remaining window begins.
+  private var excess: (names: Set<String>, before: UInt64) = ([], 0)
   private var stage = Stage.readingPins
   private var steps: ArraySlice<Step> = [.readPins]
   /// Whether the last step was `readPins` and the driver has not called `spare` yet.
@@ -83,15 +86,19 @@ package struct ArchiveCollection: Sendable {
     let hasUsableBase: Bool = isReplaced || plantedBug == .fullDestinationDeletesDamagedBase
     switch kept {
     case .window(let start, let now, let budget):
-      obsolete.subtract(all.needed(upTo: head, since: start, now: now, budget: budget))
+      let needed: Set<String> = all.needed(upTo: head, since: start, now: now, budget: budget)
+      obsolete.subtract(needed)
+      if budget < .max, let first = bases.filter({ needed.contains($0.name) }).map(\.time).min() {
+        excess = (all.needed(upTo: head, since: start, now: now, budget: .max).subtracting(needed), first)
+      }
       if let withUnusable, budget > 0 || !hasUsableBase {
         obsolete.subtract(withUnusable.needed(upTo: head, since: start, now: now, budget: budget))
       }
     case .newestBase:
+      excess = (Set(all.names(in: "log/")), stretches.first?.steps.last?.layer.lastTime ?? 0)
       for case let map? in [all, hasUsableBase ? nil : withUnusable] {
         if let plan = map.endOfNewestBase(upTo: head).flatMap(map.plan(to:)) { obsolete.subtract(map.names(of: plan)) }
       }
-    case .nothing: break
     }
     // The archiver keeps writing during the collection, so its new objects must not count as obsolete.
     obsolete = obsolete.filter { name in !inProgress.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
@@ -101,6 +108,8 @@ package struct ArchiveCollection: Sendable {
 
   /// The usable objects that remain after the collection.
   package var left: ArchiveMap { all.without(obsolete) }
+  /// The time before which the deletions give up commits of the retention period, or nil if they give up none.
+  package var givesUpBefore: UInt64? { obsolete.isDisjoint(with: excess.names) ? nil : excess.before }
   /// The number of bytes to delete, given the snapshots and holds that have been read so far.
   package var freedBytes: UInt64 { all.bytes(of: obsolete) }
 

@@ -107,6 +107,8 @@ package struct ArchiveCheckpoint: Hashable, Sendable {
 /// Except in the names of holds, numbers have 16 hexadecimal digits, so that names sort in numeric order.
 package enum ArchiveName {
   package static let snapshots = "snapshots/"
+  package static let receipts: String = "receipts/"
+  package static let shortened: String = "shortened/"
   package static let holds = "holds/"
   package static let trash = "trash/"
   package static let checkpoints = "checkpoints/"

@@ -63,9 +63,17 @@ extension BackupHistory {
     return names
   }
   /// Reads the snapshots and holds in `listing`; the pin is nil for one that is damaged.
-  func readPins(in listing: ArchiveMap) async throws(BackupError) -> [(name: String, pin: ArchivePin?)] {
+  ///
+  /// The receipt of a snapshot takes the place of a missing entry.
+  package func readPins(in listing: ArchiveMap) async throws(BackupError) -> [(name: String, pin: ArchivePin?)] {
     var found: [(name: String, pin: ArchivePin?)] = []
-    for name in listing.names(in: ArchiveName.snapshots) + listing.names(in: ArchiveName.holds) {
+    let receipts: [SnapshotReceipt] = listing.receiptsWithoutEntry
+    let snapshots: [String] = (Array(listing.names(in: ArchiveName.snapshots)) + receipts.map(\.entry)).sorted()
+    for name in snapshots + listing.names(in: ArchiveName.holds) {
+      if let receipt = receipts.first(where: { $0.entry == name }) {
+        found.append((name, pin(from: receipt)))
+        continue
+      }
       do throws(BackupError) {
         if let pin: ArchivePin = try await document(name) { found.append((name, pin)) }
       } catch {

@@ -17,14 +17,21 @@ public struct BackupDamage: Hashable, Sendable, Codable {
   public let objects: [String]
   /// The names of the snapshots that cannot be restored.
   public let snapshots: [String]
+  /// The names of the snapshots whose entries have vanished, or nil if there are none.
+  ///
+  /// Unless `snapshots` names them too, they can still be restored, and `Cluster.repairBackup` writes the entries again.
+  public let missingSnapshots: [String]?
   /// The names of the holds whose commits cannot be restored.
   public let holds: [String]
   /// The times within the retention period that cannot be restored, the oldest first.
   public let times: [Interval]
 
   /// Returns nil if nothing is damaged; `pins` has the object names of the affected snapshots and holds.
-  package init?(objects: [String], times: [ClosedRange<UInt64>], pins: [String], history: String) {
-    guard !objects.isEmpty || !pins.isEmpty else { return nil }
+  package init?(
+    objects: [String], times: [ClosedRange<UInt64>], pins: [String], missing: [String] = [], history: String
+  ) {
+    guard !objects.isEmpty || !pins.isEmpty || !missing.isEmpty else { return nil }
+    missingSnapshots = missing.isEmpty ? nil : missing
     var (snapshots, holds): (Set<String>, Set<String>) = ([], [])
     // A snapshot from the time in which a backtrack was copying pages has a hold on the target of that backtrack.
     let snapshotPrefixes = [ArchiveName.snapshots, "\(ArchiveName.holds)\(history)-"]
@@ -42,6 +49,14 @@ public struct BackupDamage: Hashable, Sendable, Codable {
   /// One sentence for each snapshot and hold that is affected.
   package var pinProblems: [String] {
     snapshots.map { "snapshot '\($0)' \(Self.cause)" } + holds.map { "the commit of hold '\($0)' \(Self.cause)" }
+      + missingProblems
+  }
+  /// One sentence for each snapshot whose entry has vanished.
+  var missingProblems: [String] {
+    (missingSnapshots ?? []).map {
+      "the entry of snapshot '\($0)' has vanished from the backup, which keeps its pages meanwhile; find out what "
+        + "deletes objects there, and run `borealis backups repair`, or `borealis snapshot delete` if it is not needed"
+    }
   }
   /// One sentence for each interval that is affected.
   package var timeProblems: [String] { times.map { "the time \($0) \(Self.cause)" } }

@@ -23,6 +23,8 @@ public struct BackupDestination: Sendable {
   /// Destinations that are opened through this one share its findings, because they are opened again for each use.
   var findings: Guarded<DestinationFindings> = Guarded(DestinationFindings())
   package var plantedBug: DamageBug?
+  /// The absolute paths of the directories that have the objects as files, if the destination is of that kind.
+  package var directories: [String] = []
 
   /// Creates a backup destination.
   ///

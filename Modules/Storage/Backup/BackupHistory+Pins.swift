@@ -165,8 +165,9 @@ extension BackupHistory {
   // MARK: Snapshots
 
   func snapshot(_ name: String) async throws(BackupError) -> ArchivePin {
-    let all = try await sizes(ArchiveName.snapshots).keys.sorted()
-    let object = ArchiveName.snapshots + name.lowercased()
+    let listed: ArchiveMap = try await listPins(in: ArchiveName.snapshots)
+    let (all, object) = (listed.names(in: ArchiveName.snapshots), ArchiveName.snapshots + name.lowercased())
+    if let receipt = listed.receiptsWithoutEntry.first(where: { $0.entry == object }) { return pin(from: receipt) }
     if all.contains(object), let pin: ArchivePin = try await document(object) { return pin }
     let names = all.isEmpty ? "none" : all.map { $0.dropFirst(ArchiveName.snapshots.count) }.joined(separator: ", ")
     throw BackupError(.notFound, "snapshot '\(name)' does not exist; available snapshots: \(names)")
@@ -179,17 +180,21 @@ extension BackupHistory {
     if let problem = IdentifierRules.problem(of: name) {
       throw BackupError(.refused, "'\(given)' is not a valid snapshot name: it \(problem)")
     }
-    guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil else {
+    guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil,
+      try await sizes(SnapshotReceipt.prefix(of: name)).isEmpty
+    else {
       throw BackupError(.refused, "snapshot '\(name)' already exists; delete it first, or choose another name")
     }
     try await refuseIfDamaged(point, places)
-    let pin = ArchivePin(point.position, time: point.commit.time, owner: "snapshot \(name) of backup \(identifier)")
+    let pin: ArchivePin = self.pin(ofSnapshot: name, at: point.position, time: point.commit.time)
     // A snapshot is listed as soon as it is written, so its source is held first. An interruption then leaves at most
     // that hold, which the next attempt takes over.
     try await holdSource(of: pin, as: "\(identifier)-\(name)", places)
     try await place(pin, at: ArchiveName.snapshots + name) { () throws(BackupError) in
       _ = try await PastPages(self, at: pin.position).origin()
     }
+    // The snapshot exists without its receipt too, which a running cluster or the next scrub adds after a failure.
+    try? await write(SnapshotReceipt(of: name, pin).name, SnapshotReceipt.contents)
   }
   /// Deletes a snapshot.
   ///
@@ -207,7 +212,7 @@ extension BackupHistory {
       // A snapshot whose own object is damaged can be deleted too.
       guard error.code == .damaged else { throw error }
     }
-    try await delete(ArchiveName.snapshots + name.lowercased())
+    try await deleteObjects(ofSnapshot: name.lowercased())
   }
   /// Copies a snapshot to another backup destination and returns the new, self-contained history.
   ///
@@ -231,6 +236,7 @@ extension BackupHistory {
     let point = ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
     try await copy.writeState(of: source, at: point, compresses: source.isCompressed, progress: progress)
     try await copy.write(ArchiveName.snapshots + name.lowercased(), pin.encoded)
+    try await copy.write(SnapshotReceipt(of: name.lowercased(), pin).name, SnapshotReceipt.contents)
     try await copy.writeManifestIfAbsent(manifest)
     return copy
   }

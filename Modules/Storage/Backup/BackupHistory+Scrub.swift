@@ -26,6 +26,10 @@ extension BackupHistory {
     let listed = try await listing()
     let map = ArchiveMap(listed.sizes).without(listed.archived)
     guard let scrub = ArchiveScrub(of: map, since: start, now: now, plantedBug: place.plantedBug) else { return true }
+    // No cluster may be running that would add the receipts. A failure is ignored, because the backup may be read-only.
+    if map.names(in: ArchiveName.snapshots).count > map.receipts.count {
+      try? await addReceipts(for: readPins(in: map).compactMap { name, pin in pin.map { (name, $0) } }, in: map)
+    }
     for copy in sourceCopies(in: map) {
       do throws(BackupError) {
         if try await copy.scrub(since: scrub.begin, now: now, proceeds: proceeds) { continue }
@@ -94,7 +98,8 @@ extension BackupHistory {
     }
     let times = found.times(adding: BacktrackHold.times(of: pins, in: number), now: now)
     return BackupDamage(
-      objects: found.objects + listed.damageOfSourceCopies, times: times, pins: pins + others, history: identifier)
+      objects: found.objects + listed.damageOfSourceCopies, times: times, pins: pins + others,
+      missing: try await missingSnapshots(in: listed).map(\.snapshot), history: identifier)
   }
 
   /// Reads every object that a restorable window, snapshot or hold needs, verifies its checksums, and applies the log.
@@ -148,6 +153,7 @@ extension BackupHistory {
       problems += damage.objects.map { "\(place.address): backup object '\(identifier)/\($0)' is damaged or missing" }
       let more = damage.objectCount - damage.objects.count
       problems += (more > 0 ? ["\(more) more objects are damaged or missing"] : []) + damage.timeProblems
+      problems += damage.missingProblems
     }
     var positions = [("the latest commit", head)]
     for (name, pin) in try await readPins(in: map) {

@@ -113,7 +113,8 @@ extension BackupHistory {
   /// Describes the source backup of this history, or returns nil if no state in this history inherits from one.
   func source(in timeline: Timeline, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary.Source? {
     guard let origin = try await oldestOrigin(in: timeline.map) else { return nil }
-    let isNeeded = try await copy(of: origin) == nil
+    var isNeeded: Bool = try await copy(of: origin) == nil
+    if isNeeded, await place.keeps(origin) { isNeeded = false }
     var isNeededForLatest = false
     if isNeeded, let last = timeline.stretches.first?.steps.last {
       isNeededForLatest = try await otherOrigin(at: ArchivePosition(last.upTo, run: last.layer.through.run)) != nil
@@ -136,8 +137,12 @@ extension ArchiveMap {
 extension KnownPlaces {
   /// Finds the history of an origin at its recorded address, or in another known destination if it has moved.
   ///
-  /// If no destination has it, the result is the history at the recorded address, so that errors name that address.
+  /// If no destination has it, the result is the history at the recorded address, so that errors name that address. In
+  /// each case, the result also has the objects that the volume keeps of that history.
   func history(of origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> BackupHistory {
+    await addingKeptObjects(to: try original(of: origin, own: own), of: origin, own: own)
+  }
+  private func original(of origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> BackupHistory {
     let recorded = Result { () throws(BackupError) in try place(at: origin.address, own: own) }
     let first = try? recorded.get()
     // A program may give the same name to the sinks of a clone and of its source.

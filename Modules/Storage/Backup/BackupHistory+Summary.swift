@@ -39,6 +39,8 @@ public struct BackupSummary: Hashable, Sendable, Codable {
   ///
   /// Consecutive windows are separated by a gap in the log.
   public let windows: [RestoreWindow]
+  /// The time before which commits of the retention period were given up for lack of space, or nil if none were.
+  public let givenUpBefore: UInt64?
   /// The snapshots, sorted by name.
   public let snapshots: [Pin]
   /// The holds of clones and restored volumes that depend on this history.
@@ -83,6 +85,7 @@ extension BackupHistory {
     return BackupSummary(
       history: identifier, cluster: manifest.cluster, engine: manifest.engine,
       windows: onDamagedSource != nil && source?.isNeededForLatest == true ? [] : windows,
+      givenUpBefore: timeline.listed.givenUpBefore(since: timeline.start, now: SystemClock.wallClock),
       snapshots: try await described(ArchiveName.snapshots), holds: try await described(ArchiveName.holds),
       bytes: timeline.map.bytes(of: timeline.map.names), source: source,
       damage: try await damage(

@@ -202,14 +202,15 @@ public struct BackupHistory: Sendable {
   /// The snapshots or the holds, by their names within `folder`; it throws if one of them is damaged.
   func pins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
     var found: [(String, ArchivePin)] = []
-    for name in try await sizes(folder).keys.sorted() {
+    let listed: ArchiveMap = try await listPins(in: folder)
+    for name in listed.names(in: folder) {
       if let pin: ArchivePin = try await document(name) { found.append((String(name.dropFirst(folder.count)), pin)) }
     }
-    return found
+    return found + listed.receiptsWithoutEntry.map { ($0.snapshot, pin(from: $0)) }
   }
   /// Like `pins(in:)`, but omits those that are damaged.
   func readablePins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
-    try await readPins(in: ArchiveMap(sizes(folder))).compactMap { name, pin in
+    try await readPins(in: listPins(in: folder)).compactMap { name, pin in
       pin.map { (String(name.dropFirst(folder.count)), $0) }
     }
   }

@@ -31,6 +31,8 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var backlogBytes: UInt64 = 0
   /// The number of intervals between `earliest` and `latest` that cannot be restored.
   public var gaps = 0
+  /// The time before which commits of the retention period were given up for lack of space, or nil if none were.
+  public var givenUpBefore: UInt64?
   /// The size of the backup in the sink at the last count, in bytes.
   public var bytes: UInt64 = 0
   /// The bytes written so far for the base backup in progress, or nil if none is in progress.
@@ -49,6 +51,12 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var bytesToCopy: UInt64?
   /// The other backup that a restore of this one needs, or nil if this backup is self-contained.
   public var dependsOn: String?
+
+  /// Describes a restorable window whose commits before `time` were given up.
+  package static func shortening(before time: UInt64) -> String {
+    "the restorable window is shorter than the retention period, because the backups before \(utc(time)) were given up "
+      + "for lack of space; free up space, delete snapshots, or choose a larger destination with --backup-to"
+  }
 }
 
 /// An event of a cluster's backup.
@@ -63,7 +71,7 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
   case troubleEnded
   /// The log has a gap, because the storage nodes discarded records before they were archived.
   case gap(afterLSN: UInt64)
-  /// The base backups and log files that no snapshot or hold needs were deleted, so earlier times cannot be restored.
+  /// The backup was reduced to its newest base backup, its snapshots and its holds, and a new base backup was started.
   ///
   /// The destination could not hold a new base backup in addition to the previous one and its log.
   case startedOver
@@ -87,7 +95,7 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
         + "later commits become restorable when a new base backup is complete"
     case .startedOver:
       "the backup destination is too small, so the restorable window was discarded and a new base backup was "
-        + "started; snapshots and holds are kept. Increase the capacity of the destination"
+        + "started; the last one, snapshots and holds are kept. Increase the capacity of the destination"
     case .newHistory(let name):
       "another copy of this cluster is writing to the same backup, or the backup's data key is lost; this cluster "
         + "continues with the new backup \(name)"

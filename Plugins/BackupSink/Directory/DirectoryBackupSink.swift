@@ -32,6 +32,7 @@ public final class DirectoryBackupSink: BackupSink {
   private let keepingFree: UInt64
   private let tree: ObjectTree
   private let mount: MountGuard
+  private let disk: SharedDisk
   /// The space accounting, whose lock this sink also holds while it adds or removes an object's file.
   ///
   /// Because the lock is held during disk I/O, it is taken only on threads that may block.
@@ -52,6 +53,7 @@ public final class DirectoryBackupSink: BackupSink {
     let tree = ObjectTree(root: path)
     (self.tree, self.capacity, self.keepingFree) = (tree, capacity, keepingFree)
     mount = MountGuard(tree.root, record: mountRecord)
+    disk = SharedDisk(of: tree, cluster: mountRecord.map { Files.parent(of: $0) })
   }
   package var path: String { tree.root }
   /// Returns a sink with the same directory and limits, which records its mount point in a cluster directory.
@@ -66,7 +68,7 @@ public final class DirectoryBackupSink: BackupSink {
   /// the directories.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try BackupObject.check(name, size: bytes.count)
-    try await blocking(name) { () throws(BackupSinkError) in try self.store(name, bytes) }
+    try await blocking(name) { () throws(BackupSinkError) in try self.storeMakingSpace(name, bytes) }
   }
 
   /// Reads only the requested byte range, or the whole object if `range` is nil.
@@ -103,6 +105,24 @@ public final class DirectoryBackupSink: BackupSink {
         }
         return try body()
       })
+    }
+  }
+
+  /// Stores an object, and repeats the attempt if the disk has refused it and space can be released.
+  private func storeMakingSpace(_ name: String, _ bytes: [UInt8]) throws(BackupSinkError) {
+    // Only the announcement of a backup collection may use the ballast, because the deletions that follow free space.
+    let isAnnouncement: Bool = name.contains("/trash/")
+    do { try store(name, bytes) } catch {
+      guard error.code == .full, keepingFree > 0 else { throw error }
+      let isOwnLimit: Bool = bytes.count > Self.exemptSizeMax && (try? checkSpace(for: bytes.count, name)) == nil
+      guard !isOwnLimit, isAnnouncement && disk.dropBallast() || disk.waitForCaches(after: ENOSPC) else { throw error }
+      try store(name, bytes)
+    }
+    if keepingFree > 0, !isAnnouncement { disk.keepBallast() }
+  }
+  private func checkSpace(for count: Int, _ name: String) throws(BackupSinkError) {
+    try usage.withLock { usage throws(BackupSinkError) in
+      try checkSpace(for: usage.reserved + UInt64(count), name, &usage)
     }
   }
 
@@ -164,7 +184,10 @@ public final class DirectoryBackupSink: BackupSink {
 
 extension DirectoryBackupSink {
   /// Returns the free space of the disk, minus the space that must remain free.
+  ///
+  /// On the disk of the sink's cluster, that includes the space that volumes need to grow. The result is also negative
+  /// while a quota refuses writes.
   public func freeBytes() async -> Int64? {
-    await onThread { self.tree.disk().map { Int64(clamping: $0.free) - Int64(clamping: self.keepingFree) } }
+    await onThread { self.disk.freeBytes(keeping: self.keepingFree) }
   }
 }

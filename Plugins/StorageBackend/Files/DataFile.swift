@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisDiskSpace
 import BorealisStorageBackend
 import BorealisSystem
 import Synchronization
@@ -23,6 +24,8 @@ final class DataFile: Sendable {
   private let uncached: DirectReads
   private let flush: FileStorageOptions.Flush
   private let isInMemory: Bool
+  /// The signal that makes caches and backups release space for this file, or nil if its path is unknown.
+  private let shortage: DiskShortage?
   /// Why the first failed flush failed.
   private let flushFailure = Mutex<String?>(nil)
   /// Whether `flushFailure` is set, readable without the lock.
@@ -66,6 +69,7 @@ final class DataFile: Sendable {
     self.flush = flush
     self.direct = direct
     isInMemory = descriptor.isInMemory
+    shortage = path.map { DiskShortage(ofDiskWith: Files.parent(of: $0)) }
     settledEnd = Atomic(try descriptor.size())
     written = Mutex(direct?.unflushed == nil ? ByteRanges() : descriptor.writtenBlocks())
     uncached = DirectReads(path, cached: descriptor)
@@ -145,6 +149,7 @@ final class DataFile: Sendable {
   func directWriteFailed(_ failure: SystemFailure) -> StorageBackendError {
     // A lack of space loses no data. Any other error counts as a failed flush.
     if failure.code != .noSpace { rememberFailure(failure) }
+    shortage?.report(failure.number)
     return StorageBackendError(failure.code, operation: "write", file: file, detail: failure.detail)
   }
 
@@ -309,6 +314,7 @@ final class DataFile: Sendable {
     _ operation: String, _ body: () throws(SystemFailure) -> Void
   ) throws(StorageBackendError) {
     do throws(SystemFailure) { try body() } catch {
+      shortage?.report(error.number)
       throw StorageBackendError(error.code, operation: operation, file: file, detail: error.detail)
     }
   }

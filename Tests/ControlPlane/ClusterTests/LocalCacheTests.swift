@@ -1,4 +1,5 @@
 import Borealis
+import BorealisDiskSpace
 import BorealisSystem
 import BorealisTestSupport
 import Testing

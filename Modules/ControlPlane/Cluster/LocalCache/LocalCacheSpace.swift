@@ -1,5 +1,6 @@
 import BorealisComputeEngine
 import BorealisCore
+import BorealisDiskSpace
 import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost

@@ -1,6 +1,7 @@
 import BorealisEncryption
 public import Borealis
 public import BorealisTCP
+import BorealisDiskSpace
 import BorealisSystem
 import Foundation
 

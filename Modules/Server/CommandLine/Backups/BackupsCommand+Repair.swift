@@ -50,6 +50,9 @@ extension BackupsCommand {
       for name in objects { print("object \(printable(name)) was repaired, or is no longer needed") }
       let more = found.objectCount - (remaining?.objectCount ?? 0) - objects.count
       if more > 0 { print("\(more) more objects were repaired, or are no longer needed") }
+      for name in found.missingSnapshots ?? [] where remaining?.missingSnapshots?.contains(name) != true {
+        print("the entry of snapshot '\(printable(name))' was written again")
+      }
       for name in found.snapshots where remaining?.snapshots.contains(name) != true {
         print("snapshot '\(printable(name))' can be restored again")
       }

@@ -120,7 +120,8 @@ struct CloneCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "clone", abstract: "Create a copy-on-write clone of a cluster from its backup.",
     discussion: """
-      The clone reads pages from the backup until it modifies them, and has the original's server parameters. \
+      The clone reads pages from the backup until it modifies them, and has the original's server parameters. If \
+      that backup is in the original's directory, the clone keeps hard links to it, or a copy on another disk. \
       Start it with `borealis up`. `borealis detach` makes it independent later.
 
       Examples:
@@ -190,23 +191,26 @@ private struct NewCluster {
         "this backup has no commit at LSN \(lost.after), which the lost commits follow; specify the backup of the "
           + "cluster that reported them")
     }
-    let (_, rejection) = try source.makeCluster(
+    let (origin, rejection) = try source.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, storage: try options.address(),
       replacing: isReplacement ? definition : nil, adding: lost)
     if let warning = replaced?.record(Succession(.replaced, byDirectory: directory)) { printToStderr(warning) }
     if let lost { print("applied the lost commits up to LSN \(lost.last)") }
     let (word, address) = (ShellWord.quoted(directory), source.history.place.address)
     print("created \(file.identifier) in \(directory) from \(point.described); start it with `borealis up \(word)`")
+    let isKept: Bool = blocking { [directory] in await BackupDestination.beside(directory).keeps(origin) }
     print(
       isCopied
         ? """
         The cluster accepts queries as soon as it starts, and copies its pages from \(address) in the background; \
         `borealis status \(word)` shows the progress.
         """
-        : """
-        The clone reads unchanged pages from \(address), so that backup must remain available until you run \
-        `borealis detach \(word)`.
-        """)
+        : isKept
+          ? "The clone shares unchanged pages with \(address), and keeps them if that is deleted."
+          : """
+          The clone reads unchanged pages from \(address), so that backup must remain available until you run \
+          `borealis detach \(word)`.
+          """)
     try describe(file, isReplacement: isReplacement, rejection)
   }
 

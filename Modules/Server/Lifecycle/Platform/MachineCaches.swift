@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisDiskSpace
 import BorealisSystem
 
 /// The place and the budget of the local caches of all clusters that this process starts.

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisArchive
 import BorealisService
 import BorealisSystem
 
@@ -23,6 +24,8 @@ final class BackupMonitor: Sendable {
     var failure: String?
     /// The damaged objects and the resource IDs of the damaged snapshots that events have named.
     var reported: (objects: Set<String>, snapshots: Set<String>) = ([], [])
+    /// The snapshots whose entries were known to be missing at the last examination.
+    var missing: [String] = []
 
     var condition: BackupCondition { BackupCondition(merging: histories.sorted { $0.key < $1.key }.map(\.value)) }
     mutating func adopt(_ status: BackupStatus?) {
@@ -86,9 +89,11 @@ final class BackupMonitor: Sendable {
     var entry = entries.withLock { $0[backup.cluster] } ?? Entry()
     entry.adopt(status)
     let schedule: ScrubSchedule = supervisor.store.current.scrubSchedule(ofBackup: backup.cluster)
-    let hasChanged: Bool = entry.runningHistory != status?.history || entry.schedule != schedule
+    let missing: [String] = entry.condition.damage.flatMap { $0.missingSnapshots ?? [] }
+    let hasChanged: Bool =
+      entry.runningHistory != status?.history || entry.schedule != schedule || entry.missing != missing
     if hasChanged || entry.due.map({ $0 <= .now }) ?? true {
-      (entry.runningHistory, entry.schedule) = (status?.history, schedule)
+      (entry.runningHistory, entry.schedule, entry.missing) = (status?.history, schedule, missing)
       let earlier = entry.failure
       examine(backup, &entry, supervisor)
       if earlier == nil, let failure = entry.failure {
@@ -107,6 +112,7 @@ final class BackupMonitor: Sendable {
     do {
       sources = try BackupSource.existing(at: backup.location, keys: supervisor.store.current.allKeys)
       entry.histories = entry.histories.filter { known in sources.contains { $0.history.identifier == known.key } }
+      for source in sources { try settleMissingSnapshots(in: source, supervisor) }
     } catch { entry.failure = "\(error)" }
     // The next examination repeats this after an error.
     try? UpgradeArtifacts(supervisor: supervisor).listSnapshots(in: sources, ofCluster: backup.cluster)
@@ -125,6 +131,24 @@ final class BackupMonitor: Sendable {
     }
     let isHealthy = entry.failure == nil && entry.condition.damage.isEmpty
     entry.due = .now + .seconds(!isComplete ? 0 : isHealthy ? 3600 : 300)
+  }
+  /// Writes the missing entries of the catalog's snapshots again.
+  ///
+  /// Migration: a leader of release 0.6.0 leaves the receipt of a snapshot that it deletes, which is removed here.
+  private func settleMissingSnapshots(in source: BackupSource, _ supervisor: Supervisor) throws {
+    for receipt in try blocking(on: { try await source.history.missingSnapshots() }) {
+      guard let snapshot = supervisor.store.current.snapshots.first(where: { $0.id == receipt.snapshot }) else {
+        // The catalog never has the snapshots from the command line, whose names are no resource IDs.
+        if receipt.snapshot.contains(/-[0-9a-f]{8}$/) { try source.removeSnapshot(receipt.snapshot) }
+        continue
+      }
+      guard snapshot.status == .available else { continue }
+      try blocking { try await source.history.restoreEntry(from: receipt) }
+      let message: String =
+        "The entry of snapshot \(snapshot.identifier) had vanished from the backup, and was written again. Find out "
+        + "what deletes objects from the backup destination"
+      supervisor.log.add(message, "failure", of: snapshot)
+    }
   }
 
   private func reportChanges(in entry: inout Entry, of backup: BackupReference, _ supervisor: Supervisor) {

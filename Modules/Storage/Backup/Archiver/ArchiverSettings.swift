@@ -38,6 +38,8 @@ package struct ArchiverSettings: Sendable {
   package var logBytesMin: UInt64 = 256 << 20
   /// Whether a clone's backup includes a copy of the cloned state, if that state is in another destination.
   package var copiesSource = false
+  /// The default destination in the volume's directory, which has the kept sources even if `place` is elsewhere.
+  package var beside: BackupDestination?
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
   /// Receives the last LSN of a volume that has been opened, and returns a reason if it must not be written.

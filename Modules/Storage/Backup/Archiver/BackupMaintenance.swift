@@ -7,8 +7,8 @@ import BorealisVolumeHost
 
 /// Deletes expired backup objects, joins small log files into larger ones, and frees space in a full destination.
 ///
-/// In a full destination, the restorable window shrinks first. If the backup still cannot continue, `startOverIfStuck`
-/// deletes as much of the window as a new base backup requires.
+/// When space runs short, the oldest backups are given up first. If the backup still cannot continue, `startOverIfStuck`
+/// also deletes the log since the newest base backup. That base backup always stays.
 final class BackupMaintenance {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
@@ -45,7 +45,10 @@ final class BackupMaintenance {
   func runJob() async throws(BackupError) {
     while !Task.isCancelled {
       guard let found = verification.recentListing else {
-        await jobs.sleep(.maintenance, for: .seconds(60))
+        if await space.isNewlyShort() { verification.requestMaintenance() }
+        // The listing may have arrived during the measurement, when the job could not be woken.
+        guard verification.recentListing == nil else { continue }
+        await jobs.sleep(.maintenance, for: SystemClock.untilNextSecond + .seconds(2))
         continue
       }
       // Collection runs even if the checkpoint fails. Either failure is retried after the next verification.
@@ -70,12 +73,16 @@ final class BackupMaintenance {
     // announcements would accumulate if collections began while nothing can be deleted.
     if let undeleted { try await run.history.delete(undeleted) }
     undeleted = nil
-    // The restorable window is shortened if its objects exceed this many bytes.
-    let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
     let start: UInt64 = context.retentionStart
+    let budget: UInt64 = await budget(upTo: head, since: start, from: found, isFull: isFull)
     var map = try await collector(of: run).collect(
       upTo: head, keeping: .window(since: start, now: SystemClock.wallClock, budget: budget), from: found)
+    let current: UInt64? = found.objects.givenUpBefore(since: start, now: SystemClock.wallClock)
+    for name in found.objects.names(in: ArchiveName.shortened) where name != current.map(ArchiveName.shortening) {
+      try await run.history.deleteRecord(name)
+    }
     if isFull { return try await startOverIfStuck(run) }
+    try await run.history.addReceipts(for: found.pins ?? [], in: found.objects)
     try await context.clock.deleteJumps(before: start, in: run.history)
     // A joined file makes its inputs obsolete, and the next collection deletes them.
     let span = settings.window.nanoseconds / 10
@@ -83,6 +90,15 @@ final class BackupMaintenance {
       guard try await join(small, in: run.history) else { return }
       map = map.without(small.map(\.name))
     }
+  }
+  /// Returns the number of bytes beyond which the restorable window is shortened.
+  private func budget(
+    upTo head: ArchivePosition, since start: UInt64, from found: BackupVerification.Listing, isFull: Bool
+  ) async -> UInt64 {
+    if let capacity = settings.place.sink.capacity { return isFull ? 0 : capacity / 2 }
+    let shortage: UInt64 = space.shortage(isFull: isFull)
+    guard shortage > 0 else { return .max }
+    return await collector(of: found.run).budget(freeing: shortage, upTo: head, since: start, from: found)
   }
   /// Joins `small` into one log file; returns false if space is insufficient or one of the files is damaged.
   private func join(_ small: [LogLayer], in history: BackupHistory) async throws(BackupError) -> Bool {
@@ -150,10 +166,8 @@ final class BackupMaintenance {
   /// Discards as little of the restorable window as a new base backup requires, if the backup cannot otherwise
   /// continue.
   ///
-  /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
-  /// Nothing is deleted if a new base backup would still not fit. If the sink has no size limit of its own, the newest
-  /// base backup is always kept, because other files on its disk might take the freed space before a new base backup is
-  /// complete.
+  /// Older base backups are deleted first, and then the log since the newest base backup. Nothing is deleted if a new
+  /// base backup would still not fit beside the newest one.
   private func startOverIfStuck(_ stuck: ArchiverRun) async throws(BackupError) {
     guard progress.baseInProgress == nil, ContinuousClock.now >= nextSizing else { return }
     var available = await settings.place.freeBytes()
@@ -171,8 +185,8 @@ final class BackupMaintenance {
       free < space.pendingLogBytes || !verification.isRestorable && free < needed
     else { return }
     let collector = collector(of: stuck)
-    let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
-    for kept in choices.dropLast(space.usableBytes == nil ? 1 : 0) {
+    let choices: [ArchiveCollection.Kept] = [.window(since: context.retentionStart, budget: 0), .newestBase]
+    for kept in choices {
       guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
       // The deletion can remove the last log files, and the current run cannot continue after such a gap. `abandon`
       // therefore begins a new run. It is called before the deletion, because a new run uses the end of the archived

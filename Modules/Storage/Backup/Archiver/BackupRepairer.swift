@@ -26,6 +26,9 @@ final class BackupRepairer {
   /// Makes an attempt for every object that is known to be damaged, and waits for the results.
   func repairAll() async throws(BackupError) {
     let begin = SystemClock.now
+    if let history = progress.run?.history {
+      for receipt in try await history.missingSnapshots() { try await history.restoreEntry(from: receipt) }
+    }
     try await verification.waitForNext()
     // An attempt that is in progress may predate the damage, and so does not count.
     while isRepairing { try await jobs.pause(since: begin, for: [.base, .verify, .log]) }

@@ -36,6 +36,8 @@ final class BackupVerification {
   private var damageProblems: [String] = []
   /// The object names of the snapshots and holds that could not be restored when they were last read.
   private var unrestorablePins: [String] = []
+  /// The snapshots whose entries were missing at the last verification.
+  private var missingSnapshots: [String] = []
   /// The number of findings of this process's readers at the last `requestIfDamageWasFound`.
   private var findingCount: Int = 0
   /// The objects that are damaged, and those that have a damage record although they no longer exist.
@@ -161,6 +163,7 @@ final class BackupVerification {
     let pins = readsPins ? try await history.readPins(in: objects) : nil
     if isPeriodic || hasDamage || sourceProblem != nil { await verifySource() }
     let inheriting = readsPins ? await snapshotsOnDamagedSource(of: history, in: readable) : []
+    missingSnapshots = try await history.missingSnapshots(in: objects).map(\.snapshot)
     let wasManifestLost = try await history.repair(context.manifest)
     await space.refreshFreeBytes()
     guard progress.run?.number == current.number else { return false }
@@ -178,6 +181,7 @@ final class BackupVerification {
       unrestorablePins = readable.without(unusable).unrestorable(pins, upTo: current.head, now: time) + inheriting
     }
     reportDamage(report.damage, in: readable, of: history)
+    reportShortening(in: objects)
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
     let validity = sourceProblem == nil ? verificationInterval + callTimeout : .zero
@@ -278,6 +282,12 @@ final class BackupVerification {
     // failed, an outage has just ended, and that job may still be in a long backoff.
     if isFirst || wasRestorable != isRestorable || jobs.problem(of: .verify) != nil { jobs.wake(.base) }
   }
+  /// Publishes that backups of the retention period were given up, and reports when that begins.
+  private func reportShortening(in listed: ArchiveMap) {
+    let time: UInt64? = listed.givenUpBefore(since: context.retentionStart, now: SystemClock.wallClock)
+    guard context.status.withLock({ exchange(&$0.givenUpBefore, with: time) }) == nil, let time else { return }
+    context.warn(BackupStatus.shortening(before: time))
+  }
   /// Returns the times whose commits inherit pages from a backtrack's target that cannot be restored.
   private func damagedCopyTimes(in history: BackupHistory) -> [ClosedRange<UInt64>] {
     // A crash can leave the hold of a backtrack from which the volume does not inherit.
@@ -289,7 +299,8 @@ final class BackupVerification {
     let inSourceCopy = listed.damageOfSourceCopies
     let times = found.times(adding: damagedCopyTimes(in: history), now: SystemClock.wallClock)
     let damage = BackupDamage(
-      objects: found.objects + inSourceCopy, times: times, pins: unrestorablePins, history: history.identifier)
+      objects: found.objects + inSourceCopy, times: times, pins: unrestorablePins, missing: missingSnapshots,
+      history: history.identifier)
     var problems = damage?.pinProblems ?? []
     if let problem = context.formerSourceDamage.withLock({ $0?.problem }) { problems.append(problem) }
     if !inSourceCopy.isEmpty {

@@ -1,4 +1,5 @@
 import BorealisArchive
+import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
 import BorealisVolume
@@ -10,10 +11,15 @@ import BorealisVolumeHost
 /// the state that was cloned, and deletes that copy when no restorable commit inherits from the source any more. The
 /// copy is made only if `settings.copiesSource` is set, the source is in another destination, and the volume is not
 /// going to copy the source's pages to its own storage nodes.
+///
+/// A backup in the default destination has its kept sources instead (see `KnownPlaces.keep`), which this job completes
+/// and deletes in the same way.
 final class CloneSourceCopier {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
   private let progress: ArchiverProgress
+  /// Whether the backup's destination keeps all sources, or nil if that is not known yet.
+  private var keepsSources: Bool?
 
   init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress) {
     (self.context, self.jobs, self.progress) = (context, jobs, progress)
@@ -59,7 +65,7 @@ final class CloneSourceCopier {
   /// the source.
   private func checkSource(of history: BackupHistory) async throws(BackupError) -> Bool {
     if let (origin, source) = context.inherited, origin.history != history.number {
-      if try await history.copy(of: origin)?.wholePlan(to: origin.position) == nil {
+      if await !keepSources(of: origin), try await history.copy(of: origin)?.wholePlan(to: origin.position) == nil {
         show(dependency: origin, source.history.place.address)
         guard settings.copiesSource, !origin.isCopied, source.history.place.location != settings.place.location
         else { return true }
@@ -83,9 +89,10 @@ final class CloneSourceCopier {
       context.status.withLock { $0.dependsOn = nil }
       context.formerSourceDamage.withLock { $0 = nil }
       try await history.deleteCopies()
+      try await settings.beside?.deleteKeptSources(of: history)
       return false
     }
-    if try await history.copy(of: origin) == nil {
+    if await !keepSources(of: origin), try await history.copy(of: origin) == nil {
       let scope = context.inherited == nil ? ", only for commits before all pages were copied" : ""
       show(dependency: origin, settings.places.address(of: origin, own: settings.place) + scope)
     } else {
@@ -93,6 +100,23 @@ final class CloneSourceCopier {
     }
     try await checkFormerSource(origin, of: history, in: map)
     return true
+  }
+  /// Returns whether the backup is in the default destination, and that keeps everything that an origin needs.
+  ///
+  /// Migration: a volume that release 0.6.0 or earlier has created gets its kept sources here.
+  private func keepSources(of origin: VolumeOrigin) async -> Bool {
+    guard keepsSources == nil, let beside = settings.beside, beside.location == settings.place.location else {
+      return keepsSources ?? false
+    }
+    do throws(BackupError) { keepsSources = try await settings.places.keep(origin, in: beside) } catch {
+      // A copy that does not fit would take the space of new log files, and the status shows the dependency.
+      if error.sinkError?.code == .full {
+        keepsSources = false
+        context.warn("this cluster still depends on the directory of its source, so do not delete that: \(error)")
+        if await !beside.keeps(origin) { try? await beside.deleteKeptSources(of: progress.run?.history) }
+      }
+    }
+    return keepsSources ?? false
   }
   /// Records what a damaged source makes unrestorable, or keeps an intact one for the current retention period.
   private func checkFormerSource(_ origin: VolumeOrigin, of history: BackupHistory, in map: ArchiveMap)

@@ -46,6 +46,7 @@ struct Collector {
       case .delete(let name):
         if !isDeleting, collection.obsolete.contains(name) {
           isDeleting = true
+          if let time = collection.givesUpBefore { await history.record(ArchiveName.shortening(before: time)) }
           willDelete(collection.obsolete)
         }
         do throws(BackupError) { try await history.delete(name) } catch {
@@ -63,6 +64,21 @@ struct Collector {
     var collection = try await plan(upTo: head, keeping: kept, from: nil)
     collection.spare(try await pins(), now: context.expiryTime)
     return collection.freedBytes
+  }
+  /// Returns the budget with which a collection of the window `since` a time frees `shortage` bytes.
+  func budget(
+    freeing shortage: UInt64, upTo head: ArchivePosition, since start: UInt64, from found: BackupVerification.Listing
+  ) async -> UInt64 {
+    let (runs, now, expiry) = (runs, SystemClock.wallClock, context.expiryTime)
+    return await onThread {
+      found.objects.budget(freeing: shortage) { budget in
+        var collection: ArchiveCollection = ArchiveCollection(
+          of: found.objects, upTo: head, keeping: .window(since: start, now: now, budget: budget), runs: runs,
+          inProgress: found.basesInProgress, number: 0, unusable: found.unusable)
+        collection.spare(found.pins ?? [], now: expiry)
+        return collection.freedBytes
+      }
+    }
   }
 
   private func plan(

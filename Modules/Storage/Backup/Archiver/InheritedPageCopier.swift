@@ -110,6 +110,8 @@ final class InheritedPageCopier {
     context.emit(.copied)
     jobs.wake(.source)
     await retire(origin)
+    // Without a backup, no earlier commit needs the kept sources. If they stay, they only take space.
+    if !settings.isOn { try? await settings.beside?.deleteKeptSources(of: nil) }
   }
   /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
   ///

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisDiskSpace
 import BorealisSystem
 import BorealisVolume
 import CBorealisSystem
@@ -27,6 +28,7 @@ final class LocalCacheFile: Sendable {
   let chunksMax: Int
   /// The device number of the file system, by which the caches of one disk are recognized.
   let device: UInt64
+  let shortage: DiskShortage
   private let descriptor: Int32
   /// A descriptor through which the file cannot be changed.
   let readOnlyDescriptor: Int32
@@ -54,6 +56,7 @@ final class LocalCacheFile: Sendable {
     // Adjacent chunks are unrelated, so the kernel's own read-ahead would be wasted.
     for file in [writable, readOnly] { borealis_advise_random(file) }
     (self.settings, weakOwner) = (settings, WeakOwner(value: owner))
+    shortage = DiskShortage(ofDiskWith: settings.directory)
     let sizes: (page: Int, chunk: Int) = owner.withLocalCache { ($0.pageSize, $0.chunkBytes) }
     (pageSize, chunkBytes) = sizes
     let most: UInt64 = min(settings.bytes ?? LocalCacheBudget.defaultBytesMax, borealis_file_size_limit())
@@ -155,7 +158,9 @@ final class LocalCacheFile: Sendable {
     // Whole chunks are allocated, so that each is contiguous on the disk whatever the order of its writes.
     let (size, end): (Int, Int) = (allocatedBytes, (offset + count + chunkBytes - 1) / chunkBytes * chunkBytes)
     if end > size {
-      guard borealis_preallocate(descriptor, Int64(size), Int64(end - size)) == 0 else {
+      let number: Int32 = borealis_preallocate(descriptor, Int64(size), Int64(end - size))
+      guard number == 0 else {
+        shortage.report(number)
         cut(to: size)
         return false
       }
@@ -171,7 +176,9 @@ final class LocalCacheFile: Sendable {
         }
       }
     }
-    return pwrite(descriptor, bytes, count, off_t(offset)) == count
+    let written: Int = pwrite(descriptor, bytes, count, off_t(offset))
+    if written < 0 { shortage.report(errno) }
+    return written == count
   }
 
   // MARK: Releasing space

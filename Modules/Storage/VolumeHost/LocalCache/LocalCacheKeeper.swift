@@ -1,3 +1,4 @@
+import BorealisDiskSpace
 import BorealisSystem
 import BorealisVolume
 
@@ -6,11 +7,15 @@ enum LocalCacheKeeper {
   private struct State: Sendable {
     var files: [LocalCacheFile] = []
     var isRunning: Bool = false
+    /// The monotonic time until which the caches of a disk stay empty, by its device number.
+    var emptyUntil: [UInt64: UInt64] = [:]
   }
   private static let state: Guarded<State> = Guarded(State())
   private static let added: ThreadSignal = ThreadSignal()
   /// The interval of the reviews, and the longer one while all caches are empty.
   private static let (milliseconds, idleMilliseconds): (UInt64, UInt64) = (250, 1000)
+  /// The time in nanoseconds for which the caches of a disk stay empty after a `DiskShortage`.
+  private static let shortagePause: UInt64 = 600_000_000_000
 
   static func add(_ file: LocalCacheFile) {
     let isRunning: Bool = state.withLock { state in
@@ -41,7 +46,12 @@ enum LocalCacheKeeper {
       used: used.reduce(0, +), free: disk.free, total: disk.total,
       promised: files.reduce(0) { $0 + $1.settings.promisedBytes() },
       configured: files.compactMap(\.settings.bytes).max(), defaultMax: LocalCacheBudget.defaultBytesMax)
-    for (file, limit) in zip(files, LocalCacheBudget.divide(size, among: used)) {
+    let (isRaised, now): (Bool, UInt64) = (files[0].shortage.isRaised, SystemClock.monotonic)
+    let staysEmpty: Bool = state.withLock { state in
+      if isRaised { state.emptyUntil[files[0].device] = now + shortagePause }
+      return now < state.emptyUntil[files[0].device] ?? 0
+    }
+    for (file, limit) in zip(files, LocalCacheBudget.divide(staysEmpty ? 0 : size, among: used)) {
       guard let owner = file.owner else { continue }
       let chunks: Int = min(file.chunksMax, Int(limit / UInt64(file.chunkBytes)))
       let hasFills: Bool = owner.withLocalCache { cache in

@@ -17,7 +17,7 @@ package struct SpaceClaims: Sendable {
     deinit { set(0) }
 
     /// The announced amount.
-    var bytes: UInt64 { UInt64(held.withLock { $0.length }) << 20 }
+    package var bytes: UInt64 { UInt64(held.withLock { $0.length }) << 20 }
     /// Replaces the amount, which is rounded down to mebibytes; blocks.
     package func set(_ bytes: UInt64) {
       let length: Int64 = Int64(min(bytes >> 20, 1 << 31))
@@ -25,8 +25,8 @@ package struct SpaceClaims: Sendable {
         guard length != held.length else { return }
         if held.descriptor < 0 { held.descriptor = claims.openFile() }
         guard held.descriptor >= 0 else { return }
-        if length > 0 { _ = lock(held.descriptor, setLock, F_RDLCK, start..<start + length) }
-        _ = lock(held.descriptor, setLock, F_UNLCK, start + length..<start + 1 << 32)
+        if length > 0 { _ = lockRange(held.descriptor, setLock, F_RDLCK, start..<start + length) }
+        _ = lockRange(held.descriptor, setLock, F_UNLCK, start + length..<start + 1 << 32)
         held.length = length
         // An open descriptor would keep the disk from being unmounted.
         if length == 0 { (_, held.descriptor) = (close(held.descriptor), -1) }
@@ -43,12 +43,7 @@ package struct SpaceClaims: Sendable {
   package init(file: String) { (path, flags) = (file, O_CREAT | O_NOFOLLOW) }
   /// The claims of the storage nodes on the disk that holds `directory`, which are on the root of its file system.
   package init(ofDiskWith directory: String) {
-    var root: String = LocalDisk.resolved(directory)
-    let device: UInt64? = Files.device(of: root)
-    while root != "/", case let parent = Files.parent(of: root), parent != root, Files.device(of: parent) == device {
-      root = parent
-    }
-    (path, flags) = (root, O_DIRECTORY)
+    (path, flags) = (rootOfDisk(with: directory), O_DIRECTORY)
   }
   private func openFile() -> Int32 { open(path, O_RDONLY | O_CLOEXEC | flags, 0o600) }
 
@@ -60,7 +55,7 @@ package struct SpaceClaims: Sendable {
     var (found, unsearched): ([UInt64], [Range<Int64>]) = ([], [0..<1 << 62])
     // The kernel returns any one lock in a range, so the search continues on both sides of it.
     while found.count < Self.countMax, let range = unsearched.popLast() {
-      guard !range.isEmpty, let other = lock(descriptor, getLock, F_WRLCK, range) else { continue }
+      guard !range.isEmpty, let other = lockRange(descriptor, getLock, F_WRLCK, range) else { continue }
       found.append(UInt64(min(other.count, 1 << 31)) << 20)
       unsearched += [range.lowerBound..<other.lowerBound, other.upperBound..<range.upperBound]
     }
@@ -68,11 +63,21 @@ package struct SpaceClaims: Sendable {
   }
 }
 
+/// Returns the highest directory above `path` that is on the same device.
+func rootOfDisk(with path: String) -> String {
+  guard let resolved = realpath(path, nil) else { return path }
+  defer { free(resolved) }
+  var root: String = String(cString: resolved)
+  let device: UInt64? = Files.device(of: root)
+  while root != "/", case let parent = Files.parent(of: root), Files.device(of: parent) == device { root = parent }
+  return root
+}
+
 /// The values of `F_OFD_GETLK` and `F_OFD_SETLK`, which Swift does not import.
-private let (getLock, setLock): (Int32, Int32) = (36, 37)
+let (getLock, setLock): (Int32, Int32) = (36, 37)
 
 /// Performs a command for a range, and returns the part of it that the resulting lock covers.
-private func lock(_ descriptor: Int32, _ command: Int32, _ type: Int32, _ range: Range<Int64>) -> Range<Int64>? {
+func lockRange(_ descriptor: Int32, _ command: Int32, _ type: Int32, _ range: Range<Int64>) -> Range<Int64>? {
   #if os(Linux)
     var lock: flock = flock()
     (lock.l_type, lock.l_start, lock.l_len) = (Int16(type), off_t(range.lowerBound), off_t(range.count))
