@@ -30,7 +30,7 @@ extension DefinitionService {
       }
       try await serialized {
         try await onThread(throwing: { try BranchCleaning.perform(on: engine, at: address) })
-        try await engine.adapter.endExpiredOverlaps(in: cluster)
+        if engine.engine is PostgreSQLEngine { try await engine.adapter.endOverlaps(engine, in: cluster) }
       }
       return [:]
     }

@@ -22,20 +22,17 @@ extension DefinitionService {
     addAdmission(to: &hooks, engine)
     addBranchCleaning(to: &hooks, engine)
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
+      // The service of release 0.6.0 also sends `overlap`, which no user has requested.
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
-      // If the server cannot accept two passwords at once, the password changes without an overlap. It is too late to
-      // refuse the change, because the API service has already accepted the user's request.
-      let canOverlap = await onThread { engine.adapter.whyLoginsCannotBeChecked(engine) == nil }
       let name = arguments["name"] ?? ""
-      let overlap = canOverlap ? arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0 : 0
       try await serialized { [cluster] in
-        let isRotated = await passwords.rotation != nil || overlap > 0
+        let isRotated = await passwords.rotation != nil
         let user = MasterUser(
           name: name, password: isRotated ? nil : arguments["password"], database: arguments["database"])
         try await engine.adapter.setUp(user, engine, in: cluster)
         if isRotated, let password = arguments["password"] {
-          try await passwords.set(password, of: name, overlap: overlap)
+          try await passwords.set(password, of: name)
         }
       }
       return [:]

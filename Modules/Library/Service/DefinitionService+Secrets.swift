@@ -42,7 +42,7 @@ extension DefinitionService {
           return try await engine.changePassword(to: wanted, in: cluster)
         }
         try await passwords.set(
-          wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser, overlap: 0)
+          wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser)
       }
       cluster.post(.passwordRotated, "the superuser has a new password")
       return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]

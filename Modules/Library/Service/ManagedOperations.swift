@@ -11,13 +11,8 @@ package enum ManagedOperation {
     ManagementOperation(SettingsService.operationName, arguments: values)
   }
   /// Creates the master user and its database if they are missing, and sets the password unless it is nil.
-  ///
-  /// With `overlapSeconds`, the previous password stays valid for that long.
-  package static func masterUser(name: String, password: String?, database: String?, overlapSeconds: Int? = nil)
-    -> ManagementOperation
-  {
+  package static func masterUser(name: String, password: String?, database: String?) -> ManagementOperation {
     var arguments = ["name": name]
-    arguments["overlap"] = overlapSeconds.map(String.init)
     (arguments["password"], arguments["database"]) = (password, database)
     return ManagementOperation(masterUserName, arguments: arguments)
   }

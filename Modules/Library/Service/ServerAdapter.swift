@@ -48,8 +48,8 @@ protocol ServerAdapter: Sendable {
   ///
   /// The SQL is run after a backtrack, which would otherwise bring back the earlier passwords.
   func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String?
-  /// Removes from the database each previous password whose overlap has ended.
-  func endExpiredOverlaps(in cluster: Cluster) async throws
+  /// Removes the previous passwords from the database once their overlap has ended, and keeps the current ones.
+  func endOverlaps(_ server: ServerEngine, in cluster: Cluster) async throws
   #if Router
     /// Returns the protocol exchange that tells a client why it is refused; blocks.
     ///

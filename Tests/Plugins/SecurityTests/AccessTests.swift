@@ -71,20 +71,6 @@ import Testing
     let problem = try #require(keys.problem)
     #expect(keys.all.isEmpty && problem.contains("is invalid in line") && !problem.contains("a=b:c"))
   }
-
-  @Test func aWriterCompletesARotationBeforeAnythingElse() {
-    var rotation = PasswordRotation()
-    func step(at now: UInt64, pending: Bool = false, new: Bool = false) -> PasswordRotation.Step? {
-      rotation.step(now: now * 1_000_000_000, hasPending: pending, isNewWriter: new)
-    }
-    // Without a schedule or an overlap, a password that an operator has changed in the database stays.
-    #expect(step(at: 99, new: true) == nil)
-    (rotation.overlapEnds, rotation.intervalSeconds) = (10_000_000_000, 20)
-    #expect(
-      [step(at: 9), step(at: 10), step(at: 30), step(at: 9, new: true)] == [nil, .endOverlap, .endOverlap, .reapply])
-    rotation.overlapEnds = nil
-    #expect([step(at: 19), step(at: 20), step(at: 20, pending: true, new: true)] == [nil, .rotate, .complete])
-  }
 }
 
 @Suite struct AuditTrailTests {

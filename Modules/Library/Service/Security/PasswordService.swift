@@ -1,6 +1,6 @@
-import BorealisSQLShell
 import Borealis
 import BorealisClusterDirectory
+import BorealisCrypto
 import BorealisDatabaseServer
 import BorealisMachines
 import BorealisSystem
@@ -8,8 +8,12 @@ import BorealisSystem
 /// The schedule and the overlap of password rotations, which are copied to all hosts with the secrets.
 struct PasswordRotation: Codable, Equatable, Sendable {
   private var format = 1
-  /// How long the previous password stays valid.
+  /// How long the latest rotation keeps the previous password valid.
   var overlapSeconds = 0
+  /// The overlap that was requested with the schedule, or nil if release 0.6.0 or earlier has written the file.
+  private var scheduleOverlapSeconds: Int?
+  /// Digests of the password hashes that the latest changes have replaced in the database, the newest last.
+  private(set) var replacedLogins: [String]?
   /// The time between two rotations, or nil if there is no schedule.
   var intervalSeconds: Int?
   /// The time of the last rotation, in nanoseconds since 1970.
@@ -21,19 +25,34 @@ struct PasswordRotation: Codable, Equatable, Sendable {
 
   var next: UInt64? { intervalSeconds.map { rotatedAt &+ UInt64(clamping: $0) &* 1_000_000_000 } }
 
+  /// How long a scheduled rotation keeps the previous password valid.
+  ///
+  /// Migration: releases up to 0.6.0 stored one hour if no overlap was requested, so that value counts as none.
+  var overlapOfSchedule: Int { scheduleOverlapSeconds ?? (overlapSeconds == 3600 ? 0 : overlapSeconds) }
+
+  /// Records the start of a rotation, which also replaces the schedule if it has an `interval`.
+  mutating func begin(overlap: Int, interval: Int?) {
+    scheduleOverlapSeconds = interval == nil ? overlapOfSchedule : overlap
+    (overlapSeconds, intervalSeconds) = (overlap, interval ?? intervalSeconds)
+  }
+  mutating func noteReplaced(_ login: String?) {
+    if let login { replacedLogins = (replacedLogins ?? []).suffix(7) + [login] }
+  }
+
   /// The actions that can be due on the host that runs the writer.
   enum Step: Equatable {
     /// Completes an interrupted rotation with the password that it has saved as pending.
     case complete
     case rotate
-    /// Makes the stored password the only one.
+    /// Removes the previous password.
     case endOverlap
-    /// Sets the stored password in the database again, because the database may have another one after a failover.
+    /// Sets the stored password again if the database has a replaced one, because a failover has lost the change.
     case reapply
   }
-  func step(now: UInt64, hasPending: Bool, isNewWriter: Bool) -> Step? {
+  /// `mayHaveLostCommits` is true for a new writer of a global database.
+  func step(now: UInt64, hasPending: Bool, mayHaveLostCommits: Bool) -> Step? {
     if hasPending { return .complete }
-    if isNewWriter, intervalSeconds != nil || overlapEnds != nil { return .reapply }
+    if mayHaveLostCommits, replacedLogins != nil { return .reapply }
     if let overlapEnds, now >= overlapEnds { return .endOverlap }
     return next.map { now >= $0 } == true ? .rotate : nil
   }
@@ -74,8 +93,7 @@ actor PasswordService {
   }
   /// Returns the stored password, or nil if there is none; blocks.
   ///
-  /// A read error is thrown instead of being treated as a missing password. In MySQL and MariaDB, an overlap is ended
-  /// by setting the stored password again, so skipping that step would leave the previous password valid.
+  /// A read error is thrown instead of being treated as a missing password, which would leave a replaced one valid.
   static func storedPassword(in secrets: ServerSecrets) throws -> String? {
     let name = ServerSecrets.passwordName
     return try secrets.text(name).flatMap { ServerSecrets.password(in: [name: $0]) }
@@ -88,6 +106,13 @@ actor PasswordService {
   }
   private func write(_ text: String?, as name: String) async throws {
     try await onThread(throwing: { [secrets] in try secrets.write(text, as: name) })
+  }
+
+  /// Returns a digest of the superuser's password hash in the database, or nil if the account has none.
+  private func currentLogin() async throws -> String? {
+    try await engine.adapter.loginStatements(engine, in: cluster).map { text in
+      Crypto.sha256(Array(text.utf8)).prefix(8).map { hexadecimal(UInt64($0), digits: 2) }.joined()
+    }
   }
 
   // MARK: Requests, which the caller must serialize
@@ -117,15 +142,17 @@ actor PasswordService {
   /// Gives the superuser the pending password or else a generated one, and returns the hosts that lack it.
   ///
   /// - Parameters:
-  ///   - overlap: The seconds for which the previous password stays valid, or nil for the schedule's overlap. Without a
-  ///     schedule, nil means one hour.
-  ///   - interval: The seconds between scheduled rotations, or nil to keep the schedule.
-  func rotate(overlap: Int?, interval: Int?) async throws -> [String] {
-    _ = try await load()
-    let overlap = overlap ?? (rotation?.intervalSeconds == nil ? nil : rotation?.overlapSeconds) ?? 3600
+  ///   - overlap: The seconds for which the previous password stays valid.
+  ///   - interval: The seconds between scheduled rotations, which then have that overlap, or nil to keep the schedule.
+  func rotate(overlap: Int, interval: Int?) async throws -> [String] {
     try await checkWriter(overlap: overlap)
-    try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
-    let password = try await load() ?? ServerDirectories.randomPassword()
+    let pending: String? = try await currentPending()
+    let replaced: String? = pending == nil ? try await currentLogin() : nil
+    try await save {
+      $0.begin(overlap: overlap, interval: interval)
+      $0.noteReplaced(replaced)
+    }
+    let password = pending ?? ServerDirectories.randomPassword()
     try await write(password, as: ServerSecrets.pendingName)
     // A host that is down must not prevent the rotation. `complete` returns the hosts that still lack the password.
     _ = await definition.distributeSecrets(within: .seconds(5))
@@ -137,17 +164,28 @@ actor PasswordService {
     if rotation != nil { try await save { $0.intervalSeconds = nil } }
     return await definition.distributeSecrets(within: .seconds(5))
   }
-  /// Sets a user's password, and stores it if the user is the superuser.
-  ///
-  /// The previous password stays valid for `overlap` seconds.
-  func set(_ password: String, of user: String, overlap: Int) async throws {
-    try await checkWriter(overlap: overlap)
+  /// Sets a user's password without an overlap, and stores it if the user is the superuser.
+  func set(_ password: String, of user: String) async throws {
+    try await checkWriter(overlap: 0)
     _ = try await load()
-    if overlap > 0 { try await save { $0.overlapSeconds = overlap } }
     try await write(nil, as: ServerSecrets.pendingName)
-    try await publish(password, of: user, overlap: overlap)
+    let before: String? = user == superuser ? try await currentLogin() : nil
+    try await publish(password, of: user, overlap: 0)
+    if before != nil, try await currentLogin() != before { try await save { $0.noteReplaced(before) } }
   }
 
+  /// Returns the pending password, or discards it if the database has got a later one.
+  ///
+  /// That happens after a change with SQL, and on a host that was down while the rotation and another one ended.
+  private func currentPending() async throws -> String? {
+    guard let pending = try await load() else { return nil }
+    guard let replaced = rotation?.replacedLogins?.last, try await currentLogin() != replaced,
+      let address = await cluster.writerState.writer?.address,
+      await onThread({ [engine] in engine.engine.accepts(password: pending, at: address, of: engine.cluster) }) == false
+    else { return pending }
+    try await write(nil, as: ServerSecrets.pendingName)
+    return nil
+  }
   private func complete(_ password: String) async throws -> [String] {
     try await publish(password, of: superuser, overlap: rotation?.overlapSeconds ?? 0)
     _ = await definition.distributeSecrets(within: .seconds(5))
@@ -162,6 +200,8 @@ actor PasswordService {
       try await onThread(throwing: { [engine] in try engine.engine.store(password: password, of: engine.cluster) })
     }
     if rotation != nil { try await save { $0.rotatedAt = SystemClock.wallClock } }
+    // A reader admits the previous password until it has replayed the change.
+    if overlap == 0, user == superuser { await awaitReaders(accepting: password, of: user) }
   }
   private func apply(_ password: String, of user: String, overlap: Int) async throws {
     // The end of the overlap is stored first, so that a crash cannot leave two passwords valid forever.
@@ -218,27 +258,24 @@ actor PasswordService {
   private func nextStep(_ writer: String?) async throws -> PasswordRotation.Step? {
     let hasPending = try await load() != nil
     guard let writer, let rotation else { return nil }
-    return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: writer != reviewedWriter)
+    let mayHaveLostCommits: Bool = writer != reviewedWriter && definition.deployment.region != nil
+    return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, mayHaveLostCommits: mayHaveLostCommits)
   }
   private func work(_ writer: String?) async throws {
-    let (step, pending) = (try await nextStep(writer), try await load())
-    // The master user of a managed PostgreSQL cluster is not the superuser, and its password is not stored here.
-    let isStoredHere = engine.network == nil || engine.kind.dialect != .postgresql
-    var own: String?
-    if isStoredHere, step == .reapply || step == .endOverlap {
-      own = try await onThread(throwing: { [secrets] in try Self.storedPassword(in: secrets) })
-    }
-    switch step {
-    case .complete: if let pending { _ = try await complete(pending) }
-    case .rotate: _ = try await rotate(overlap: nil, interval: nil)
+    switch try await nextStep(writer) {
+    case .complete: if let pending = try await currentPending() { _ = try await complete(pending) }
+    case .rotate: _ = try await rotate(overlap: rotation?.overlapOfSchedule ?? 0, interval: nil)
     case .reapply:
+      // Any other password is the stored one, or one that the user has set with SQL since.
+      guard let login = try await currentLogin(), rotation?.replacedLogins?.contains(login) == true,
+        let own = try await onThread(throwing: { [secrets] in try Self.storedPassword(in: secrets) })
+      else { return }
       let left = rotation?.overlapEnds.map { ($0 - min($0, SystemClock.wallClock)) / 1_000_000_000 } ?? 0
-      if let own { try await engine.adapter.setPassword(own, of: superuser, overlap: Int(left), engine, in: cluster) }
+      try await engine.adapter.setPassword(own, of: superuser, overlap: Int(left), engine, in: cluster)
     case .endOverlap:
-      if let own { try await engine.adapter.setPassword(own, of: superuser, overlap: 0, engine, in: cluster) }
-      try await engine.adapter.endExpiredOverlaps(in: cluster)
+      try await engine.adapter.endOverlaps(engine, in: cluster)
       try await save { $0.overlapEnds = nil }
-    case nil: try await engine.adapter.endExpiredOverlaps(in: cluster)
+    case nil: try await engine.adapter.endOverlaps(engine, in: cluster)
     }
   }
 }

@@ -91,7 +91,7 @@ extension PostgreSQLAdapter {
       """
     return try await administer(cluster) { try await $0.text(query, server.engine.options.superuser) }
   }
-  func endExpiredOverlaps(in cluster: Cluster) async throws {
+  func endOverlaps(_ server: ServerEngine, in cluster: Cluster) async throws {
     try await administer(cluster) { try await $0.run(Self.cleanup) }
   }
 }
@@ -102,8 +102,16 @@ extension PostgreSQLAdapter {
     func prepareTokenLogins(in cluster: Cluster) async {}
     func whyLoginsCannotBeChecked(_ server: ServerEngine) -> String? { nil }
     func verifiers(of user: String, on instance: String, _ server: ServerEngine) -> [ScramVerifier] { [] }
-    /// Does nothing, because the caller ends an overlap by calling `setPassword` with an overlap of 0.
-    func endExpiredOverlaps(in cluster: Cluster) async {}
+    func endOverlaps(_ server: ServerEngine, in cluster: Cluster) async throws {
+      let change: String = "ALTER USER IF EXISTS '\(server.engine.options.superuser)'@'%'"
+      guard flavor == .mariadb else {
+        return try await server.run(passwordChange: "\(change) DISCARD OLD PASSWORD", in: cluster)
+      }
+      // The first hash is that of the current password. A change with SQL leaves only one.
+      let hashes: [Substring] = try await loginStatements(server, in: cluster)?.matches(of: /\*[0-9A-F]{40}/).map(\.output) ?? []
+      guard hashes.count > 1 else { return }
+      try await server.run(passwordChange: "\(change) IDENTIFIED BY PASSWORD '\(hashes[0])'", in: cluster)
+    }
 
     func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {
       let connection = try await cluster.writer.connect()

@@ -52,13 +52,21 @@
 
     /// Connects to the writer as the secret's user, and waits while the cluster is not ready; blocks.
     func connect() throws(AWSError) -> any UserConnection {
-      let login = try login()
+      var login = try self.login(with: secret.version(labeled: Secret.current)?.string)
       let deadline = SystemClock.monotonic + Self.connectSeconds * 1_000_000_000
       while true {
         try checkState()
         let now = SystemClock.monotonic
         do { return try open(login, seconds: UInt32((max(deadline, now) - now) / 1_000_000_000) + 1) } catch {
-          guard error.code == .unavailable else { throw .database(Self.withoutAddress(error)) }
+          guard error.code == .unavailable else {
+            // During a rotation, the database has the new password shortly before it becomes the current version.
+            let latest: String? = service.catalog.secret(secret.arn, in: secret.region)?.versions.last?.string
+            guard secret.isManaged, let next = try? self.login(with: latest), next.password != login.password else {
+              throw .database(Self.withoutAddress(error))
+            }
+            login = next
+            continue
+          }
           guard SystemClock.monotonic < deadline else {
             throw AWSError(
               "DatabaseUnavailableException",
@@ -69,8 +77,8 @@
       }
     }
 
-    private func login() throws(AWSError) -> UserLogin {
-      let text = secret.version(labeled: Secret.current)?.string ?? ""
+    private func login(with credentials: String?) throws(AWSError) -> UserLogin {
+      let text = credentials ?? ""
       // Empty values and zero bytes are refused, because the client libraries would replace an empty value with one
       // from the environment, and truncate a value at a zero byte.
       guard let account = try? JSONDecoder().decode(Credentials.self, from: Data(text.utf8)),

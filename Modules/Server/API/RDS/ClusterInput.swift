@@ -54,7 +54,7 @@
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged
       let password = try Self.password(request, wasManaged: wasManaged, isManaged: isManaged)
       self.password = password
-      if wasManaged, isManaged { settings.passwordOverlapSeconds = APIContext.passwordOverlap }
+      settings.rotatesPassword = wasManaged && isManaged
       settings.edit = { [stored] catalog, cluster in
         catalog.update(cluster: cluster.id) { stored.write(to: &$0.annotations) }
         guard let password else { return }

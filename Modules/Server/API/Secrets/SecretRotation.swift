@@ -4,9 +4,6 @@
   import BorealisSystem
 
   extension APIContext {
-    /// For how long the previous master password stays valid after a rotation, in seconds.
-    static let passwordOverlap = 3600
-
     static func randomPassword() -> String {
       let alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
       return String((0..<28).compactMap { _ in alphabet.randomElement() })
@@ -55,7 +52,7 @@
     private func rotatePassword(of cluster: ClusterRecord, versionID: String? = nil) async throws {
       let password = Self.randomPassword()
       var settings = ClusterSettings()
-      settings.passwordOverlapSeconds = Self.passwordOverlap
+      settings.rotatesPassword = true
       settings.edit = { catalog, cluster in
         guard catalog.masterSecret(of: cluster) != nil else {
           throw LifecycleError(.invalidState, .cluster, "The master password is no longer managed.")

@@ -64,11 +64,10 @@ struct SecretsCommand: ParsableCommand {
 
   struct Rotate: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rotate", abstract: "Rotate the superuser's or master user's password without failed logins.",
+      commandName: "rotate", abstract: "Rotate the superuser's or master user's password.",
       discussion: """
-        The previous password stays valid during the overlap, or until the next rotation if that comes first. \
-        `borealis secrets password` prints the current one on any host. To lock out a leaked password at once, use \
-        --overlap 0.
+        The previous password stops working at once. With --overlap, it stays valid for that long, or until the \
+        next rotation if that comes first. `borealis secrets password` prints the current one on any host.
 
         Examples:
           borealis secrets rotate /srv/shop
@@ -77,7 +76,8 @@ struct SecretsCommand: ParsableCommand {
     @Argument(help: "The directory of the running cluster.") var directory: String
     @Option(
       help: ArgumentHelp(
-        "For how long the previous password stays valid. Default: that of the schedule, or 1h.", valueName: "duration"))
+        "For how long the previous password stays valid; with --every, also after each scheduled rotation. Default: 0.",
+        valueName: "duration"))
     var overlap: String?
     @Option(
       help: ArgumentHelp(

@@ -18,7 +18,7 @@ extension StepRunner {
       guard var current = catalog.cluster(id: record.id) else { return }
       (current.needsCleaning, current.phase, current.firstAvailable) = (false, .created, time)
       current.branch?.firstCommit = commit
-      if current.pendingPassword == password { (current.pendingPassword, current.pendingOverlapSeconds) = (nil, nil) }
+      if current.pendingPassword == password { (current.pendingPassword, current.isRotationPending) = (nil, nil) }
       // On one machine, the cluster restarts anyway to open its endpoints.
       if let first = current.placement?.hosts.first, ClusterTarget(current, in: catalog).parameters != target.parameters
       {

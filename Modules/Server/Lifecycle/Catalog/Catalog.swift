@@ -108,7 +108,7 @@ extension Catalog {
   /// This is needed after a backtrack, which can revert the database's password along with the data.
   package mutating func reapply(password: String, toCluster id: String) {
     update(cluster: id) {
-      if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) }
+      if $0.pendingPassword == nil { ($0.pendingPassword, $0.isRotationPending) = (password, nil) }
     }
   }
 }

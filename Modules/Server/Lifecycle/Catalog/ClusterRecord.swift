@@ -83,8 +83,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   public internal(set) var databaseName: String?
   /// A new password of the master user, which has been requested but not yet set in the database.
   package internal(set) var pendingPassword: String?
-  /// For how long the previous password stays valid after `pendingPassword` has been set, in seconds.
-  var pendingOverlapSeconds: Int?
+  /// True if `pendingPassword` is that of a rotation, which must end before the next one begins.
+  var isRotationPending: Bool?
   /// The name in `LifecycleService.Options.keys` of the key that encrypts the cluster; nil if it is not encrypted.
   public internal(set) var keyName: String?
   /// Whether IAM database authentication is enabled; nil for no.

@@ -169,8 +169,7 @@ struct StepRunner {
       let database = isFirst && record.origin == nil ? record.databaseName : nil
       try process.perform(
         ManagedOperation.masterUser(
-          name: record.masterUsername, password: password, database: database,
-          overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
+          name: record.masterUsername, password: password, database: database))
     }
     // The new password is archived first, so that no restore to a later time lacks it. An error is ignored, because a
     // stalled backup must not make the cluster unavailable, and the cluster reports that problem itself.
@@ -181,7 +180,7 @@ struct StepRunner {
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, now) }
       // The password may have been changed again in the meantime.
-      if current.pendingPassword == password { (current.pendingPassword, current.pendingOverlapSeconds) = (nil, nil) }
+      if current.pendingPassword == password { (current.pendingPassword, current.isRotationPending) = (nil, nil) }
     }
     if !isFirst { post("Reset master credentials", "configuration change") }
   }

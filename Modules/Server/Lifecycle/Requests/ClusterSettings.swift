@@ -44,8 +44,8 @@ public struct ClusterSettings: Sendable {
   public var acceptsIAMTokens: Bool?
   /// The names of the security groups; an empty list selects the default group.
   public var securityGroups: [String]?
-  /// For how long the previous master password stays valid after a change, in seconds.
-  package var passwordOverlapSeconds: Int?
+  /// Whether the new master password is the next version of a managed secret.
+  package var rotatesPassword: Bool = false
   /// Whether the endpoints lead to the primary's writer while the cluster is a secondary of a global cluster.
   package var forwardsWrites: Bool?
   package var timing = ChangeTiming.immediate

@@ -80,13 +80,10 @@ extension LifecycleService {
         try Catalog.check(password: password, engine: cluster.engine)
         try catalog.checkIsWritable(cluster, toDo: "change the master password")
         if cluster.isReadOnly == true { try catalog.checkIsInNoDeployment(cluster, toDo: "have its own password") }
-        guard
-          settings.passwordOverlapSeconds == nil || cluster.pendingPassword == nil
-            || cluster.pendingOverlapSeconds == nil
-        else {
+        guard !settings.rotatesPassword || cluster.pendingPassword == nil || cluster.isRotationPending != true else {
           throw cluster.stateError("has not applied the previous rotation of its password yet. Try again later.")
         }
-        (cluster.pendingPassword, cluster.pendingOverlapSeconds) = (password, settings.passwordOverlapSeconds)
+        (cluster.pendingPassword, cluster.isRotationPending) = (password, settings.rotatesPassword ? true : nil)
       }
       try settings.apply(to: &cluster, in: catalog)
       return try catalog.store(cluster, then: settings.edit)
