@@ -9,6 +9,8 @@ SERVER call_function *fmgr_hook;
 SERVER bool creating_extension, am_db_walsender;
 // The first field of a background worker's entry is its name.
 SERVER const char *MyBgworkerEntry, *debug_query_string, *format_procedure(uint32_t), *get_rel_name(uint32_t);
+SERVER int CreateCommandTag(void *statement);
+SERVER const char *GetCommandTagName(int tag);
 SERVER uint32_t GetUserId(void), GetSessionUserId(void), GetTopTransactionIdIfAny(void);
 SERVER bool LockHeldByMe(const struct lock_tag *, int mode, bool includes_stronger);
 SERVER void RemoveStatistics(uint32_t table, int16_t column);
@@ -73,14 +75,23 @@ void drop_script_privileges(void) {
   }
 }
 
+// Returns whether a utility statement can contain a password.
+static bool may_have_password(int *statement, const char *text) {
+  if (*statement == layout->create_role || *statement == layout->alter_role) return true;
+  const char *command = GetCommandTagName(CreateCommandTag(statement));
+  if (strcmp(command, "DO") == 0) return text && strcasestr(text, "password");
+  return strstr(command, " USER MAPPING") || strstr(command, " SUBSCRIPTION");
+}
+
 static void analyzed(void *state, struct query *query, void *constants) {
   uint32_t user;
-  int context, tag = query->statement ? *query->statement : 0;
+  int context;
   drop_script_privileges();
   GetUserIdAndSecContext(&user, &context);
   // pg_stat_statements would keep a statement's password, and count the library's statements. It ignores statements
   // without an identifier.
-  if (tag == layout->create_role || tag == layout->alter_role || context & OWN_STATEMENT) query->identifier = 0;
+  const char *text = ((struct parse_state *)state)->text;
+  if (context & OWN_STATEMENT || (query->statement && may_have_password(query->statement, text))) query->identifier = 0;
   if (next_analyzed) next_analyzed(state, query, constants);
 }
 

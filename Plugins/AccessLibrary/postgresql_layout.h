@@ -22,6 +22,10 @@ struct query { int tag, command, source; uint64_t identifier; bool sets_tag; int
 struct range_entry { int tag, kind; uint32_t table; };
 struct permission { int tag; uint32_t table; bool inherits; uint64_t privileges; uint32_t user; };
 
+// ParseState and BackgroundWorker.
+struct parse_state { void *parent; const char *text; };
+struct worker { char name[96], type[96]; int flags, start_time, restart_time; char library[96]; };
+
 // The first fields of the statements.
 struct set { int tag, kind; const char *name; struct list *values; };
 struct create_extension { int tag; const char *name; bool is_optional; struct list *options; };

@@ -6,6 +6,28 @@ extension InferenceModel: ClusterPart {
   public func add(to configuration: inout ClusterConfiguration) { configuration.features.models.append(self) }
 }
 
+/// Lets a restored or cloned cluster act in place of its original, like `borealis restore --live`.
+///
+/// Without this part, a copy of a PostgreSQL, MySQL or MariaDB cluster runs no scheduled job, archives no WAL and
+/// replicates from no outside server, also after a restart. One start with the part ends that for good.
+public struct LiveCopy: ClusterPart {
+  /// Creates the configuration part.
+  public init() {}
+  /// Leaves the jobs, the archiving and the replication to the server's parameters.
+  public func add(to configuration: inout ClusterConfiguration) { configuration.features.allowsLiveCopy = true }
+}
+
+extension Cluster {
+  /// The value of `ClusterStatus.disabledActions`, as far as it does not depend on a cluster directory.
+  var disabledActions: [String]? {
+    guard engine.unwrapped(as: (any CopyQuietingEngine).self)?.isQuietCopy(identifier) == true else { return nil }
+    return [
+      "scheduled jobs, WAL archiving and replication from outside servers are off, because this cluster is a copy; to "
+        + "turn them on, start it with `LiveCopy()` in its configuration"
+    ]
+  }
+}
+
 extension ClusterConfiguration {
   /// Checks that the engine has the optional features that are enabled, and that the machine learning models are valid.
   ///

@@ -271,6 +271,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var definitionRevision: Int?
   /// Settings that were refused, could not be stored or wait for a restart of a process; nil if there are none.
   public var definitionProblems: [String]?
+  /// What is turned off so that a copy does not act as its original, and how to turn it on; nil if nothing is.
+  public var disabledActions: [String]?
   /// The machines, and whether the loss of each would be survived; nil if the storage nodes run in this process.
   public var fleet: FleetStatus?
   /// The Regions, the primary first; nil unless the `borealis` command runs the cluster as a Region.
@@ -316,6 +318,7 @@ extension Cluster {
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
       formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? raisedFormatLevel),
       processes: remote?.processes)
+    status.disabledActions = disabledActions
     status.awaitedNodes = fleet.access.awaitedNodes?.map { "\($0)" }
     (status.proxy, status.resources) = (proxy.withLock { $0 }?.status, describeResources())
     if let key = configuration.encryption?.keyName {

@@ -205,10 +205,6 @@ package struct BackupDefinition: Sendable {
 }
 
 extension ClusterFile {
-  /// Turns off the actions of a copy that would interfere with the original, such as WAL archiving and subscriptions.
-  package mutating func disableActionsOfOriginal() {
-    if engineKind.isServer { parameters = (parameters ?? [:]).merging(engineKind.copyParameters) { $1 } }
-  }
   /// Takes the settings that a server needs to run on the data of a backup.
   package mutating func adoptServerSettings(of definition: BackupDefinition) {
     for setting in ClusterSetting.all where setting.copy == .clone {

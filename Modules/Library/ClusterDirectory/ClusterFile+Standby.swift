@@ -33,11 +33,9 @@ extension ClusterFile {
 
   /// Turns off what would act in place of the source, if this is the file of a copy of the standby cluster `original`.
   package mutating func disableActions(ofStandby original: ClusterFile) {
-    guard original.standbyOf != nil else { return }
-    disableActionsOfOriginal()
-    parameters = parameters.map(Self.withoutScheduledJobs)
+    if original.standbyOf != nil { disableActionsOfOriginal() }
   }
-  /// Returns the parameters of a standby cluster's copy, with which no scheduled job runs.
+  /// Returns parameters for a parameter group, with which no scheduled job runs.
   ///
   /// Any preloaded library may schedule jobs, and all of them need background workers for that.
   package static func withoutScheduledJobs(_ parameters: [String: String]) -> [String: String] {

@@ -331,6 +331,8 @@ public struct ClusterFile: Sendable, Hashable {
     if server != nil, isBegun != true { try checkName(in: directory) }
     var configuration = base ?? ClusterConfiguration(identifier)
     configuration.zones = zones
+    // The parameters in the file keep a copy quiet.
+    configuration.features.allowsLiveCopy = true
     configuration.allowsEmptyEndpoints = ManagedNetwork.exists(in: directory)
     configuration.engine = server ?? base?.engine
     configuration.storage = try volume(in: directory, over: base?.storage)

@@ -143,6 +143,11 @@ final class DefinitionService: ClusterFeature {
     let (revision, own) = state.withLock { state in (state.revision, Part.allCases.compactMap { state.problems[$0] }) }
     let problems = own + (status.definitionProblems ?? [])
     status.definitionRevision = revision
+    // The parameters of a managed cluster are changed through its parameter group.
+    if let engine, engine.network == nil {
+      let actions: [String] = (state.withLock { $0.applied } ?? store.started).disabledActions(in: store.directory)
+      status.disabledActions = actions.isEmpty ? nil : actions
+    }
     status.definitionProblems = problems.isEmpty ? nil : problems
     return status
   }

@@ -30,7 +30,7 @@ extension ClusterStatus {
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
         ] + (isServed ? [instance.address ?? ""] : []) + (hasVersions ? [instance.engineVersion ?? ""] : [])
       })
-    lines += pendingLines + (definitionProblems ?? []).map { "  \($0)" }
+    lines += pendingLines + ((definitionProblems ?? []) + (disabledActions ?? [])).map { "  \($0)" }
     for instance in instances {
       lines += [instance.databaseRestrictions, instance.indexProblems].flatMap { $0 ?? [] }.map { "  \($0)" }
       lines += (instance.differences ?? []).map { "  " + printable($0) }

@@ -7,6 +7,8 @@ import BorealisSystem
 import Foundation
 
 /// A clone in a temporary directory that runs for one command, to query the past or to rehearse a restore.
+///
+/// Whatever its parameters are, it runs no scheduled job, archives no WAL and replicates from no outside server.
 package struct TemporaryClone {
   package let directory: String
 
@@ -25,6 +27,7 @@ package struct TemporaryClone {
     (file.engine, file.key) = (try source.manifest().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
+    file.disableActionsOfOriginal()
     // The clone places a hold on its commit in the source's backup. The hold expires after a day, in case this process
     // is killed or cannot release it.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds

@@ -8,6 +8,8 @@ package struct EngineFeatures: Sendable {
   package var models: [InferenceModel] = []
   /// Measures the space for each copy of the volume without blocking, or is nil if the cluster cannot do that.
   package var storageSpace: (@Sendable () -> (total: ByteCount, free: ByteCount))?
+  /// Whether a restored or cloned database may run jobs, archive and replicate, as far as its parameters say so.
+  package var allowsLiveCopy: Bool = false
 
   package init() {}
 }
@@ -16,6 +18,12 @@ package struct EngineFeatures: Sendable {
 package protocol EncryptingEngine: Sendable {
   /// Whether the servers make an exception for loopback addresses, from which a relay connects for all its clients.
   var exemptsLocalClients: Bool { get }
+}
+
+/// An engine that keeps a restored or cloned database from acting in place of its original.
+package protocol CopyQuietingEngine: ComputeEngine {
+  /// Returns whether the servers of a cluster have started without their jobs, archiving and replication.
+  func isQuietCopy(_ cluster: String) -> Bool
 }
 
 /// Counters of the data that Parallel Query has avoided transferring from the storage nodes.

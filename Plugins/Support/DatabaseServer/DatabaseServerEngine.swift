@@ -10,7 +10,7 @@ import BorealisVolumeHost
 ///
 /// The extensions of this protocol implement what all such engines share: directories, secrets, certificates,
 /// addresses and mounts.
-package protocol DatabaseServerEngine: SecretKeepingEngine, KeepaliveSource {
+package protocol DatabaseServerEngine: SecretKeepingEngine, CopyQuietingEngine, KeepaliveSource {
   /// The directory in which each cluster has a subdirectory for its secrets and its instances.
   var directory: String { get }
   var serverOptions: any ServerOptions { get }

@@ -22,6 +22,8 @@ import Synchronization
 package final class ServerDirectories: Sendable {
   /// The files of each cluster's latest writer.
   package let writerFiles: Guarded<[String: DataFiles]> = Guarded([:])
+  /// The clusters whose servers override the parameters, so that they do not act in place of their originals.
+  let quietCopies: Guarded<Set<String>> = Guarded([])
   private let root: String
   /// The directories of current runs, and the directory `INSTANCE` of each instance that has run in this process.
   private let taken = Mutex<Set<String>>([])

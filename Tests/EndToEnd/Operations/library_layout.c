@@ -105,6 +105,8 @@ static void check_guards(void) {
   SAME(0, LOCKTAG_RELATION);
   SAME(0, offsetof(Port, sock));
   SAME(0, offsetof(BackgroundWorker, bgw_name));
+  FIELD(worker, library, BackgroundWorker, bgw_library_name);
+  FIELD(parse_state, text, ParseState, p_sourcetext);
   SAME(sizeof(struct lock_tag), sizeof(LOCKTAG));
   FIELD(lock_tag, table, LOCKTAG, locktag_field2);
   FIELD(lock_tag, method, LOCKTAG, locktag_lockmethodid);

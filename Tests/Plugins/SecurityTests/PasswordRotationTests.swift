@@ -12,7 +12,8 @@ import Testing
       rotation.step(now: now * 1_000_000_000, hasPending: pending, mayHaveLostCommits: lost)
     }
     (rotation.overlapEnds, rotation.intervalSeconds) = (10_000_000_000, 20)
-    #expect([step(at: 9), step(at: 10), step(at: 30), step(at: 9, lost: true)] == [nil, .endOverlap, .endOverlap, nil])
+    #expect(
+      [step(at: 9), step(at: 10), step(at: 30), step(at: 9, lost: true)] == [nil, .endOverlap, .endOverlap, nil])
     rotation.overlapEnds = nil
     rotation.noteReplaced("0123456789abcdef")
     #expect([step(at: 19), step(at: 20), step(at: 19, lost: true)] == [nil, .rotate, .reapply])

@@ -19,14 +19,15 @@ extension BlueGreen {
     }
     // A switch reverses the replication, so the standby must also meet the requirements of a publisher.
     var found = try standby.server.obstacles(isSetUp: true).map { "on the standby: \($0)" }
-    found += try differencesInSettings(production, standby) + production.server.differences(from: standby.server)
+    found +=
+      try differencesInSettings(record, production, standby) + production.server.differences(from: standby.server)
     guard found.isEmpty else { return found }
     return try [production, standby].filter { side in
       try record.definitions?[side.directory].map { try $0 != side.server.digestOfDefinitions() } ?? false
     }.map { "DDL has bypassed the guard in \($0.directory), so the schemas may differ; \(advice)" }
   }
 
-  private func differencesInSettings(_ production: Side, _ standby: Side) throws -> [String] {
+  private func differencesInSettings(_ record: Record, _ production: Side, _ standby: Side) throws -> [String] {
     // As in RDS, the standby of a managed cluster may deliberately have other settings.
     guard production.engine.network == nil, !production.isRemote else { return [] }
     for side in [production, standby] { try side.reload() }
@@ -34,10 +35,13 @@ extension BlueGreen {
       try production.file.comparableSettings(in: production.directory),
       try standby.file.comparableSettings(in: standby.directory)
     )
-    var found = Set(own.keys).union(other.keys).filter { own[$0] != other[$0] }.sorted().map {
+    let moved: [String] = record.movesJobs == true ? [ScheduledJobs.parameter] : []
+    let names: Set<String> = Set(own.keys).union(other.keys).subtracting(moved.map { "the parameter \($0)" })
+    var found = names.filter { own[$0] != other[$0] }.sorted().map {
       "\($0) differs between the two clusters; make the same change in both"
     }
-    found += try standby.pendingChanges().subtracting(production.pendingChanges()).sorted().map {
+    if let obstacle = try archiveObstacle(production, standby) { found.append(obstacle) }
+    found += try standby.pendingChanges().subtracting(production.pendingChanges()).subtracting(moved).sorted().map {
       "the standby waits for a restart to apply \($0); run `borealis patch \(ShellWord.quoted(standby.directory))`"
     }
     let disks = (production: Self.countDisks(of: production.directory), standby: Self.countDisks(of: standby.directory))
@@ -47,6 +51,21 @@ extension BlueGreen {
           + "\(disks.standby); stop the standby, and link the folders of its nodes to as many")
     }
     return found
+  }
+  /// Returns why a switch would end the archiving of production's WAL, or mix the WAL of both clusters.
+  private func archiveObstacle(_ production: Side, _ standby: Side) throws -> String? {
+    guard let own = try production.server.archiveSettings() else { return nil }
+    let (old, new): (String, String) = (ShellWord.quoted(production.directory), ShellWord.quoted(standby.directory))
+    let remedy: String =
+      "give the standby its own archive with `borealis parameters \(new) set archive_mode=on archive_command=COMMAND` "
+      + "and `borealis patch \(new)`"
+    guard let other = try standby.server.archiveSettings() else {
+      // Production need not restart, because the parameter only has to show the user's decision.
+      guard production.file.engineParameters["archive_mode"] != "off" else { return nil }
+      return "production archives its WAL, and the standby does not; \(remedy), or give up the archiving with "
+        + "`borealis parameters \(old) set archive_mode=off`"
+    }
+    return own == other ? "both clusters write to the same WAL archive; \(remedy)" : nil
   }
   /// Returns the number of file systems that hold a cluster's storage nodes, whose folders may be symbolic links.
   private static func countDisks(of directory: String) -> Int {
@@ -97,8 +116,6 @@ extension BlueGreen {
 }
 
 extension ClusterFile {
-  var archivesWAL: Bool { engineParameters["archive_mode"] ?? "off" != "off" }
-
   /// Returns the file with absolute paths for the credentials and for a backup outside the directory.
   ///
   /// The other cluster has a different directory, but must use the same locations.
@@ -134,8 +151,11 @@ extension ClusterFile {
     }
     // Only the sizes and promotion tiers of the instances must agree; their names and roles may differ.
     settings["the setting \"instances\""] = instances.map { "\($0.size) \($0.tier)" }.sorted().joined(separator: ",")
-    // `archive_mode` is off on the standby, because two servers must not write to one WAL archive.
-    for (name, value) in engineParameters where name != "archive_mode" { settings["the parameter \(name)"] = value }
+    // Two servers must not write to one WAL archive, so `archiveObstacle` compares its settings.
+    for (name, value) in engineParameters
+    where name.prefixMatch(of: /archive_(mode|command|library)$|.*archive.*\./) == nil {
+      settings["the parameter \(name)"] = value
+    }
     return settings
   }
 }

@@ -34,6 +34,7 @@ extension BlueGreen {
     }
     let target = try version == production.server.client.majorVersion() ? nil : version
     if let target { try production.perform(EngineOperation.checkUpgrade(to: target)) }
+    record.movesJobs = try production.server.mayRunJobs()
     try record.save()
     var hold: (source: BackupSource, name: String)?
     do {
@@ -71,10 +72,10 @@ extension BlueGreen {
     file.parameters = blue.file.engineParameters
     file.localParameters = nil
     var parameters = file.parameters ?? [:]
-    if blue.file.archivesWAL {
-      onProgress("note: archive_mode is off in the new cluster; set it again after the switch")
+    if try blue.server.archiveSettings() != nil || blue.file.engineParameters["archive_mode"] != nil {
       parameters["archive_mode"] = "off"
     }
+    if try blue.server.mayRunJobs() { parameters[ScheduledJobs.parameter] = "off" }
     parameters[Self.readOnlyParameter] = "on"
     file.parameters = parameters
     let point = try source.resolve(.latest)

@@ -51,6 +51,8 @@ extension BlueGreen {
     ///
     /// It is nil if an earlier release wrote the record.
     var definitions: [String: String]?
+    /// True if the scheduled jobs are off on the standby, so that a switch must move them.
+    var movesJobs: Bool?
 
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
     private static func path(in directory: String) -> String { directory + "/blue-green.json" }

@@ -11,7 +11,7 @@ extension BlueGreen {
     let directory: String
     private(set) var file: ClusterFile
     let engine: ServerEngine
-    let server: BlueGreenServer
+    private(set) var server: BlueGreenServer
     /// Whether the cluster runs on other machines, which have its secrets.
     let isRemote: Bool
     private let lock: Int32
@@ -80,6 +80,23 @@ extension BlueGreen {
     }
     /// Reads `cluster.json` again, which other commands may have changed.
     func reload() throws { file = try ClusterFile.load(from: directory) ?? file }
+    /// Sets the parameter that allows the scheduled jobs, which takes effect at the writer's next start.
+    func requestJobs(_ areOn: Bool) throws {
+      try reload()
+      guard ScheduledJobs.areOff(file.engineParameters[ScheduledJobs.parameter]) == areOn else { return }
+      try perform(ParameterReport.operation(changing: [ScheduledJobs.parameter: areOn ? nil : "off"]))
+    }
+    /// Starts or stops the scheduled jobs, for which it restarts the writer unless they are in that state.
+    func setJobs(_ areOn: Bool) throws {
+      try requestJobs(areOn)
+      guard try ScheduledJobs.areOff(server.client.setting(ScheduledJobs.parameter)) == areOn else { return }
+      guard let writer = try Self.instances(in: directory).first(where: \.isWriter),
+        let postgreSQL = engine.engine as? PostgreSQLEngine
+      else { throw ControlError("the cluster in \(directory) has no writer; try again") }
+      try perform(.reboot(writer.identifier))
+      server = try BlueGreenServer(
+        AdminClient(postgreSQL, cluster: file.identifier, at: Self.writerAddress(in: directory)))
+    }
     var secrets: ServerSecrets { engine.engine.secrets(of: file.identifier) }
 
     @discardableResult

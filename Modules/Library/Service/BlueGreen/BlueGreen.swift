@@ -88,6 +88,8 @@ package struct BlueGreen {
     try record.save()
     let begin: ContinuousClock.Instant
     do {
+      // The check of a changed parameter takes seconds, for which clients need not wait.
+      if record.movesJobs == true { for side in [old, new] { try side.requestJobs(side === new) } }
       try new.perform(Listeners.closing)
       begin = .now
       try old.perform(Listeners.closing)
@@ -101,9 +103,6 @@ package struct BlueGreen {
     (record.production, record.standby) = (record.standby, record.production)
     try record.save()
     let downtime = try settle(&record, production: new, standby: old) - begin
-    if old.file.archivesWAL, !new.file.archivesWAL {
-      onProgress("note: archive_mode is off in \(new.directory); set it again with `borealis parameters`")
-    }
     return (record, downtime)
   }
   /// Makes production read-only, and waits until the standby has all its changes; both must have closed their ports.
@@ -175,8 +174,10 @@ package struct BlueGreen {
       try production.server.unsubscribe()
       try production.server.createSlots()
       try production.perform(Listeners.closing)
+      if record.movesJobs == true { try standby.setJobs(false) }
       try standby.perform(listeners.standby.opening)
       try production.server.setReadOnly(false)
+      if record.movesJobs == true { try production.setJobs(true) }
       try production.perform(listeners.production.opening)
       let opened = ContinuousClock.now
       try standby.server.dropSlots()
@@ -215,6 +216,7 @@ package struct BlueGreen {
         try settle(&record, production: production, standby: standby)
       } else {
         try production.server.setReadOnly(false)
+        if record.movesJobs == true { try production.setJobs(true) }
         try production.perform(listeners.production.opening)
       }
     }

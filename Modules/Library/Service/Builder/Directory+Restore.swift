@@ -110,6 +110,7 @@ extension Deployment {
   /// The cluster is a copy with its own passwords, and takes the settings that the configuration leaves at their
   /// defaults from the backup. It reads from `source` until it has copied all pages. If another process starts it
   /// before then, list `source` in `Backup.sources`. If the start fails or is cancelled, `start(_:)` repeats it.
+  /// It runs no scheduled jobs and archives no WAL, unless the configuration has `LiveCopy`.
   ///
   /// - Parameters:
   ///   - configuration: The new cluster, whose `Encryption` must include the key of an encrypted backup.
@@ -134,7 +135,7 @@ extension Deployment {
       }
       var copy = definition?.copy(named: configuration.identifier) ?? program.blank
       copy.engine = engine
-      copy.disableActionsOfOriginal()
+      if configuration.features.allowsLiveCopy { copy.continueReplication() } else { copy.disableActionsOfOriginal() }
       var file = program.applyingChanges(since: program.blank, to: copy)
       if !configuration.storage.hasDefaultPolicy { file.replication = program.declared.replication }
       // Zones, instances and endpoints refer to each other, so they are replaced together.

@@ -41,9 +41,7 @@ package struct EngineUpgrade {
     do {
       let results = try TemporaryClone.with(
         source, at: source.resolve(.latest), readers: 1, program: program, in: rehearsalDirectory
-      ) { file in
-        file.disableActionsOfOriginal()
-      } _: { clone in
+      ) { (clone: TemporaryClone) in
         try perform(EngineOperation.upgrade(to: version, snapshot: nil), in: clone.directory, prefix: "rehearsal: ")
       }
       if let warning = results["warning"] { throw ControlError(warning) }

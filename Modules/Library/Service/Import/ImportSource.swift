@@ -1,6 +1,7 @@
 import Borealis
 import BorealisArchive
 import BorealisClusterDirectory
+import BorealisPostgreSQL
 
 /// Everything that a service needs to know about a cluster in order to import it.
 package struct ImportSource: Codable, Equatable, Sendable {
@@ -54,6 +55,10 @@ package struct ImportSource: Codable, Equatable, Sendable {
     doubt = Self.doubt(
       that: backup, isLastOf: try source.lastLSN(recordedIn: stop),
       archived: try? source.lastArchivedCommit().described.lsn)
+    // A parameter group cannot have the parameter with which a copy runs no jobs.
+    if ScheduledJobs.areOff(parameters.removeValue(forKey: ScheduledJobs.parameter)) {
+      parameters = ClusterFile.withoutScheduledJobs(parameters)
+    }
     guard let original = definition?.original, original.standbyOf != nil else { return }
     doubt = "the source is a standby cluster that has not been promoted"
     parameters = ClusterFile.withoutScheduledJobs(parameters)

@@ -195,7 +195,8 @@ final class SecurityService: ClusterFeature {
           .invalidArgument, "the overlap must be at most 30 days, and the interval at most 1000 days")
       }
       let behind = try await definition.serialized {
-        try await interval == 0 ? passwords.removeSchedule() : passwords.rotate(overlap: overlap ?? 0, interval: interval)
+        try await interval == 0
+          ? passwords.removeSchedule() : passwords.rotate(overlap: overlap ?? 0, interval: interval)
       }
       var results = ["behind": behind.joined(separator: ",")]
       let rotation = await passwords.rotation

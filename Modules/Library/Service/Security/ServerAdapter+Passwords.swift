@@ -108,7 +108,8 @@ extension PostgreSQLAdapter {
         return try await server.run(passwordChange: "\(change) DISCARD OLD PASSWORD", in: cluster)
       }
       // The first hash is that of the current password. A change with SQL leaves only one.
-      let hashes: [Substring] = try await loginStatements(server, in: cluster)?.matches(of: /\*[0-9A-F]{40}/).map(\.output) ?? []
+      let hashes: [Substring] =
+        try await loginStatements(server, in: cluster)?.matches(of: /\*[0-9A-F]{40}/).map(\.output) ?? []
       guard hashes.count > 1 else { return }
       try await server.run(passwordChange: "\(change) IDENTIFIED BY PASSWORD '\(hashes[0])'", in: cluster)
     }

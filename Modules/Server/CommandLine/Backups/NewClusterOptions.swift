@@ -50,9 +50,9 @@ struct NewClusterOptions: ParsableArguments {
   @OptionGroup var parameters: ParameterOptions
   @Flag(
     help: """
-      Keep the source cluster's archive_command and its workers for subscriptions (PostgreSQL), or its scheduled \
-      events and replication channels (MySQL and MariaDB), active. By default they are disabled in the new cluster. \
-      Existing subscriptions are disabled in any case.
+      Keep the source cluster's scheduled jobs, archive_command and workers for subscriptions (PostgreSQL), or its \
+      scheduled events and replication channels (MySQL and MariaDB), active. By default they are disabled in the new \
+      cluster. Existing subscriptions are disabled in any case.
       """)
   var live = false
   @Option(
@@ -105,10 +105,7 @@ struct NewClusterOptions: ParsableArguments {
     file.spares = spares ?? (storage == nil && machines.nodes == nil ? file.spares : 0)
     file.isBegun = true
     try machines.apply(to: &file, in: directory)
-    // Without this value, a MySQL or MariaDB writer stops the replication from its source after any restore.
-    if live, file.engineKind.copyParameters["skip_replica_start"] != nil {
-      file.set(ClusterFile.key(ofParameter: "skip_replica_start"), to: "OFF")
-    }
+    if live { file.continueReplication() }
     try parameters.apply(to: &file, isLive: live || isReplacement)
   }
   private func setReaders(_ count: Int, in file: inout ClusterFile) {

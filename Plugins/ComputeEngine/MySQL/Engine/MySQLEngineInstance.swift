@@ -13,12 +13,13 @@
     let onWait: @Sendable (String) -> Void
     let onEvent: @Sendable (EventNotice) -> Void
     let resources: InstanceResources?
+    let features: EngineFeatures
     /// Adds a line to the instance's error log.
     let log: @Sendable (String) -> Void
 
     init(_ start: InstanceStart, _ engine: MySQLEngine) {
       (cluster, instance, onWait, onEvent) = (start.cluster, start.instance, start.onWait, start.onEvent)
-      resources = start.resources
+      (resources, features) = (start.resources, start.features)
       log = { [cluster, instance, onLog = start.onLog] line in
         engine.directories.log(line, of: cluster, instance)
         onLog(line.contains("[ERROR]") || line.contains("[Borealis]") ? .warning : .info, line)

@@ -59,6 +59,7 @@
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
         let (record, history) = try starter.prepare(data, in: path, account)
+        try engine.settleCopy(of: start.cluster, on: starter.storage, files, start.features)
         let promised = PromisedSpace(pageSize: files.pageSize, reserved: files.reservedBytes)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
         let scratch = try starter.temporaryFiles(in: files, on: path, account)
@@ -213,7 +214,8 @@
       let (options, cluster, instance) = (engine.options, start.cluster, start.instance)
       let installation = try MySQLInstallation.find(options.flavor, series: record.series, in: options.places)
       if let warning = account?.warning { start.warn(warning) }
-      let overrides = settingsOfWriter().merging(options.overrides) { $1 }
+      var overrides = settingsOfWriter().merging(options.overrides) { $1 }
+      if engine.isQuietCopy(cluster) { overrides["event_scheduler"] = "OFF" }
       return try engine.withAddress(of: cluster, instance, isTaken: MySQLServer.isAddressTaken) { address in
         var configuration = ServerConfiguration(
           instance: instance, installation: installation,

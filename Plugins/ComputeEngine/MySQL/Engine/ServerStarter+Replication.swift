@@ -24,6 +24,7 @@
         decider.skipsStart = server.configuration.parameters["skip_replica_start"].map {
           ["on", "1", "true"].contains($0.lowercased())
         }
+        if engine.isQuietCopy(start.cluster) { decider.skipsStart = true }
         if stored == nil { decider.signOfStop = try adopt(source, of: server, session, history) }
         let (decided, ending) = decider.decision
         let replication: ExternalReplication = source.replication(stored: decided)

@@ -19,6 +19,7 @@
         try session.execute("DROP EVENT IF EXISTS \(names.joined(separator: "."))")
       }
       try session.execute("DELETE FROM mysql.servers")
+      try removeSamples()
       try replacePasswords()
       try session.execute("FLUSH LOCAL PRIVILEGES")
       // The server does not flush its redo log for statements that bypass the binary log.
@@ -42,6 +43,21 @@
         try session.execute("SET GLOBAL replicate_wild_ignore_table = ''")
       }
       try session.execute(SourceRecord.stopped.statement)
+    }
+
+    /// Removes the logged statements, and the statistics that contain values of the server's own tables.
+    private func removeSamples() throws(SQLError) {
+      try session.execute("TRUNCATE mysql.general_log; TRUNCATE mysql.slow_log")
+      guard flavor == .mysql else {
+        try session.execute("DELETE FROM mysql.column_stats WHERE db_name = 'mysql'")
+        return
+      }
+      let query: String =
+        "SELECT table_name, column_name FROM information_schema.column_statistics WHERE schema_name = 'mysql'"
+      for column in try rows(query) {
+        let names: [String] = column.map { "`" + $0.replacing("`", with: "``") + "`" }
+        _ = try rows("ANALYZE LOCAL TABLE mysql.\(names[0]) DROP HISTOGRAM ON \(names[1])")
+      }
     }
 
     /// Gives each user a password that is not kept, except for those who log in only with IAM tokens.

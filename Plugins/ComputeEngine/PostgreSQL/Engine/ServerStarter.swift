@@ -151,6 +151,7 @@ struct ServerStarter: Sendable {
     if case .following = recovery { try checkCollationOfStandby(files) }
     var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
+    let isQuiet: Bool = try engine.settleCopy(of: cluster, on: storage, files, features)
     var rewind: RewindHandler? = try RewindHandler(self, storage, files)
     return try engine.withAddress(of: cluster, instance) { error in
       error.detail.contains("could not bind") && error.detail.contains("Address already in use")
@@ -162,6 +163,7 @@ struct ServerStarter: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      if isQuiet { configuration.overrides.merge(ScheduledJobs.quietSettings) { $1 } }
       if case .following(let source) = recovery {
         let server: PostgreSQLServer = try follow(source, configuration, on: storage)
         register(server)

@@ -47,6 +47,7 @@ private enum CatalogQueries {
         split_part(entry, '=', 1) AS name, substr(entry, length(name) + 2) AS value
     UNION ALL SELECT format('the setting %s of ALTER SYSTEM', lower(name)), setting FROM pg_file_settings
       WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name <> 'default_transaction_read_only'
+        AND NOT starts_with(lower(name), 'archive_')
     """
   static let parameterPrivileges = """
     SELECT format('the privilege %s of %s on the parameter %s', privilege_type, grantee::regrole, parname),

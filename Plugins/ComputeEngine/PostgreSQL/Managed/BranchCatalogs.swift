@@ -14,7 +14,9 @@ package struct BranchCatalogs {
     DELETE FROM pg_subscription_rel;
     DELETE FROM pg_description WHERE classoid = 'pg_subscription'::regclass;
     DELETE FROM pg_statistic
-      WHERE starelid IN ('pg_authid'::regclass, 'pg_user_mapping'::regclass, 'pg_subscription'::regclass);
+      WHERE starelid IN ('pg_authid'::regclass, 'pg_user_mapping'::regclass, 'pg_subscription'::regclass)
+        OR starelid IN (SELECT objid FROM pg_depend, pg_extension e
+          WHERE extname = 'pg_cron' AND (classid, refobjid, deptype) = ('pg_class'::regclass, e.oid, 'e'));
     SELECT format('DELETE FROM ONLY %s', c.oid::regclass) FROM pg_class c, pg_depend, pg_extension e
     WHERE extname = 'pg_cron' AND relname IN ('job', 'job_run_details') AND relkind = 'r'
       AND (classid, objid, refobjid, deptype) = (c.tableoid, c.oid, e.oid, 'e')

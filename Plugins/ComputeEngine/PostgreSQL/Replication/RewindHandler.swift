@@ -61,6 +61,7 @@ struct RewindHandler {
     (configuration.access.isClosed, configuration.overrides) = (true, Self.overrides)
     // An interrupted `pg_resetwal` leaves a control file whose checkpoint does not exist yet.
     if isResumed { try beginTimelineIfShutDown(configuration) }
+    if rewind == .restore { try removeStatementStatistics() }
     let server: PostgreSQLServer = try starter.launch(configuration, on: storage)
     defer {
       server.terminate()
@@ -74,6 +75,7 @@ struct RewindHandler {
         position = try session.query("SELECT pg_last_wal_replay_lsn()::text", parameters: []).first?.get(0)
       }
       try endReplication(after: rewind, on: session, version: server.installation.version)
+      if rewind == .restore { try resetAlteredSettings(on: session) }
     } catch let error as SQLError {
       throw failure("could not be ended: \(error.message)")
     }
@@ -92,11 +94,34 @@ struct RewindHandler {
     ServerError(.notStarted, "the external replication of \(starter.cluster)", detail)
   }
 
+  // MARK: Copies
+
+  /// Removes the statements that modules such as `pg_stat_statements` have saved, which can contain passwords.
+  private func removeStatementStatistics() throws(FileSystemError) {
+    let path: String = "/\(ServedDatabase.folder)/pg_stat"
+    guard try files.has(path) else { return }
+    let folder: InodeNumber = try files.attributes(at: path).inode
+    // The server's own files contain only counters.
+    let own: [String] = ["pgstat.", "global.", "db_"]
+    for entry in try files.all(of: folder) where !own.contains(where: { entry.name.bytes.starts(with: $0.utf8) }) {
+      try files.removeTree(entry, in: folder)
+    }
+  }
+  /// Removes the values of `ALTER SYSTEM` that would override the parameters which keep a copy quiet.
+  private func resetAlteredSettings(on session: PQSession) throws(SQLError) {
+    let parameters: [String: String] = starter.engine.parameters.current
+    var names: [String] = parameters["archive_mode"] == "off" ? ["archive_mode", "archive_cleanup_command"] : []
+    if parameters["max_logical_replication_workers"] == "0" { names.append("max_logical_replication_workers") }
+    for name in names { _ = try session.execute("ALTER SYSTEM RESET \(name)", parameters: []) }
+  }
+
   // MARK: Slots and subscriptions
 
   private mutating func endReplication(after rewind: Rewind, on session: PQSession, version: Int) throws {
     // A copy has a new address, so no outside server waits for its slots, and nothing has failed.
-    let hasNoWorkers: Bool = starter.engine.parameters.current["max_logical_replication_workers"] == "0"
+    let hasNoWorkers: Bool =
+      starter.engine.isQuietCopy(starter.cluster)
+      || starter.engine.parameters.current["max_logical_replication_workers"] == "0"
     let isCopy: Bool = rewind == .detach || rewind == .restore && hasNoWorkers
     let all: [ListedSubscription] = try session.subscriptions(version: version)
     // What has ended before is named only by a later attempt, because the event of the first one may have been lost.

@@ -93,13 +93,15 @@ package final class PostgreSQLServer: Sendable {
     let (log, leftovers) = (LastLines(Self.linesKept), LeftoversOnEnd())
     (self.log, self.leftovers) = (log, leftovers)
     let (onLog, files) = (configuration.onLog, files)
+    let environment: [String] = try files.prepareManaged(version: version)
+    let arguments: [String] =
+      files.arguments(parameters) + Self.argumentsAgainstJobs(configuration, in: files.directory)
     var program = Program(
-      path: installation.program("postgres"), arguments: files.arguments(parameters), user: owner,
-      directory: files.directory)
+      path: installation.program("postgres"), arguments: arguments, user: owner, directory: files.directory)
     // The postmaster gets SIGQUIT if this process dies, and then ends its backends immediately. SIGKILL would leave the
     // backends running, and a backend that waits for another backend's lock could wait forever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
-    program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
+    program.environment = MemoryScore.environmentOfServers + environment
     program.environment += try files.prepareRestriction(besides: program.environment)
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
     Self.addEnvironment(of: configuration, to: &program)

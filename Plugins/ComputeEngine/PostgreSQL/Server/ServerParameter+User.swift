@@ -78,6 +78,11 @@ extension ServerParameter {
     for (name, value) in user.sorted(by: { $0.key < $1.key }) {
       try check(name, value)
       var chosen = ServerParameter(name: name, value: value, reason: "set by the user")
+      if name == ScheduledJobs.parameter {
+        // Schedulers do not start during recovery, so a reader need not restart when the value changes.
+        if settings.isTransient { continue }
+        chosen.place = .commandLine
+      }
       guard let i = all.firstIndex(where: { $0.name == name }) else {
         all.append(chosen)
         continue

@@ -111,11 +111,23 @@ package final class AdminClient {
         FROM pg_tablespace WHERE pg_tablespace_location(oid) ~ '^[^/]'
       """)
   }
+  /// Returns the value with which the server runs, or nil if it has no such parameter.
+  package func setting(_ name: String) throws(SQLError) -> String? {
+    try texts("SELECT current_setting(\(Self.literal(name)), true)").first
+  }
+  /// Lists the tables that are no parents of others, and nothing if no foreign table has a parent.
+  private static let localTables: String = """
+    SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'm') AND NOT relhassubclass AND relpersistence <> 't'
+      AND EXISTS (SELECT FROM pg_inherits JOIN pg_foreign_table ON ftrelid = inhrelid)
+    """
   /// Collects the planner statistics of all databases, which `pg_upgrade` does not keep.
   package func analyze(onProgress: (String) -> Void) throws(SQLError) {
     for database in try databases() {
       onProgress("collecting the statistics of database \(database)")
-      try run("ANALYZE (SKIP_LOCKED)", in: database)
+      // `ANALYZE` samples the foreign partitions of a table, whose servers a copy must not contact.
+      let isQuiet: Bool = ScheduledJobs.areOff(try setting(ScheduledJobs.parameter))
+      let tables: [String] = isQuiet ? try texts(Self.localTables, in: database) : []
+      try run("ANALYZE (SKIP_LOCKED) " + tables.joined(separator: ", "), in: database)
       close(database)
     }
   }

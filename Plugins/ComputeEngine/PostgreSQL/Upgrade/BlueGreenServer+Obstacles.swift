@@ -45,6 +45,21 @@ extension BlueGreenServer {
     try !client.run("SELECT FROM pg_publication WHERE pubname = '\(name)'", in: database).isEmpty
   }
 
+  /// Returns whether the server has a library that may run scheduled jobs, and lets it.
+  package func mayRunJobs() throws(SQLError) -> Bool {
+    guard try !ScheduledJobs.areOff(client.setting(ScheduledJobs.parameter)) else { return false }
+    return try ScheduledJobs.mayExist(in: client.setting("shared_preload_libraries") ?? "")
+  }
+  /// Returns the settings that say where the server archives its WAL, or nil if it does not archive.
+  package func archiveSettings() throws(SQLError) -> [String]? {
+    guard try client.setting("archive_mode") != "off" else { return nil }
+    return try client.texts(
+      """
+      SELECT name || '=' || setting FROM pg_settings
+      WHERE (name IN ('archive_command', 'archive_library') OR name LIKE '%archive%.%') AND setting <> '' ORDER BY name
+      """)
+  }
+
   private func hasActiveJobs(in database: String) throws(SQLError) -> Bool {
     // A user's view of that name must not run with the privileges of this connection.
     let table = """

@@ -89,8 +89,10 @@ struct MajorUpgrade {
       arguments: [
         "--link", "--jobs=\(min(8, SystemInfo.processors))", "--old-bindir=\(source.directory)",
         "--new-bindir=\(target.directory)", "--old-datadir=\(old)", "--new-datadir=\(new)", "--socketdir=\(work)",
-        "--username=\(starter.engine.options.superuser)", "--old-options=-c config_file=\(work)/\(source.version).conf",
-        "--new-options=-c config_file=\(work)/\(target.version).conf",
+        "--username=\(starter.engine.options.superuser)",
+        // Without workers, no extension can run a job in these servers.
+        "--old-options=-c config_file=\(work)/\(source.version).conf -c max_worker_processes=0",
+        "--new-options=-c config_file=\(work)/\(target.version).conf -c max_worker_processes=0",
       ], user: account?.initializer, directory: work)
     program.environment = ["PGCTLTIMEOUT=3600"]
     try runToEnd(program, reportsBelow: [new, work])
