@@ -119,7 +119,7 @@ public actor Cluster {
     localCaches = caches
     host = LocalInstanceHost(
       cluster: configuration.identifier, engine: engine, access: access, options: options, archiving: archiving,
-      features: configuration.features, addLocalCache: { await caches.addCache(to: $0) },
+      features: configuration.features(on: fleet), addLocalCache: { await caches.addCache(to: $0) },
       onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration, dialect: SQLDialect(engine), log: beginning.log)
     writer = ClusterEndpoint(.cluster, directory)

@@ -87,7 +87,10 @@
       }
       let connection = try connect(to: instance, in: directory, client)
       defer { withExtendedLifetime(client) { connection.close() } }
-      if let roleSetting { _ = try connection.run(roleSetting, [], limit: 0, describesSources: false) }
+      if let roleSetting {
+        _ = try connection.run(roleSetting, [], limit: 0, describesSources: false)
+        try applySettingsOfRole(on: connection)
+      }
       if isReadOnly {
         let setting = dialect == .mysql ? "SET SESSION TRANSACTION READ ONLY" : "SET default_transaction_read_only = on"
         _ = try connection.run(setting, [], limit: 0, describesSources: false)
@@ -99,6 +102,24 @@
         run($0, with: connection)
       }
       return (outcomes, connection.isInTransaction)
+    }
+    /// Gives the session what `ALTER ROLE … SET` has stored for its new user, which the server applies only at a login.
+    private func applySettingsOfRole(on connection: any UserConnection) throws(SQLError) {
+      let list: String = """
+        SELECT pg_catalog.unnest(setconfig) FROM pg_catalog.pg_db_role_setting
+        WHERE setrole = (SELECT oid FROM pg_catalog.pg_roles WHERE rolname = session_user) AND setdatabase
+          IN (0, (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()))
+        ORDER BY setdatabase
+        """
+      for row in try connection.run(list, [], limit: .max, describesSources: false).rows {
+        let parts: [Substring] = String(decoding: row[0] ?? [], as: UTF8.self)
+          .split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts[0] != "client_encoding" else { continue }
+        // A login, too, skips a setting that is no longer valid.
+        _ = try? connection.run(
+          "SELECT pg_catalog.set_config($1, $2, false)", parts.map { .text(String($0), .text) }, limit: .max,
+          describesSources: false)
+      }
     }
     /// Runs the statements until one fails, and calls `cancel` if they take too long.
     private func runAll(cancel: @escaping @Sendable () -> Void, body: (String) -> Outcome) -> [Outcome] {

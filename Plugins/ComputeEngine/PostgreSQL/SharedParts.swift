@@ -20,13 +20,13 @@ extension ServerSessionThread<PQSession> {
   /// Connects on a new thread.
   static func connect(
     _ target: ConnectionTarget, instance: String?, timeoutMilliseconds: UInt64 = 10_000,
-    onCommitSent: (@Sendable () -> Void)? = nil
+    onCommitSent: CommitObserver? = nil
   ) async throws(SQLError) -> SessionThread {
     let canceller = PQSession.Canceller()
     return try await start(cancellation: "SQLSTATE 57014", cancel: { canceller.cancel() }) { cutter throws(SQLError) in
       let session = try PQSession(target, instance: instance, cutter: cutter, timeoutMilliseconds: timeoutMilliseconds)
       session.register(canceller)
-      if let onCommitSent { session.onCommitSent = { onCommitSent() } }
+      session.onCommitSent = onCommitSent
       return session
     }
   }

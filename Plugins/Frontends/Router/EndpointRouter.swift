@@ -172,9 +172,14 @@
 
     /// Opens an additional route, and returns it with its assigned port when clients can connect.
     ///
-    /// - Throws: `.cannotListen` if the address is unavailable, or `.stopped` if the router has stopped.
+    /// - Throws: `.cannotListen` if the address is unavailable, `.unencrypted` if clients on a network would need no
+    ///   TLS, or `.stopped` if the router has stopped.
     @discardableResult
     public func open(_ route: Route) async throws(RouterError) -> Route {
+      // The routes of a cluster directory have a `refusal`, and it decides itself which clients need TLS.
+      if !route.isOnLoopback, route.refusal == nil, (engine as? any EncryptingEngine)?.exemptsLocalClients == true {
+        throw RouterError(.unencrypted, "\(route.address)", "")
+      }
       let relay = RouteRelay(route, limits, engine, onError: onError)
       // The relay is registered before it listens, so that a role change also closes its earliest connections.
       guard table.add(relay) else { throw RouterError(.stopped, "\(route.host):\(route.port)", "") }

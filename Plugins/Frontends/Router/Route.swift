@@ -30,6 +30,7 @@
     }
     /// The address that clients connect to.
     public var address: EngineAddress { EngineAddress(host: host, port: port) }
+    var isOnLoopback: Bool { host.hasPrefix("127.") || host == "::1" || host == "localhost" }
     func opened(at port: Int) -> Route { copy(endpoint, port: UInt16(clamping: port)) }
     func routed(to endpoint: ClusterEndpoint) -> Route { copy(endpoint, port: port) }
     private func copy(_ endpoint: ClusterEndpoint, port: UInt16) -> Route {
@@ -85,6 +86,8 @@
       case cannotConnect
       /// Kernel forwarding is not available.
       case cannotForward
+      /// The address is on a network, and the servers would accept its clients without TLS.
+      case unencrypted
       /// The router was stopped.
       case stopped
     }
@@ -110,6 +113,9 @@
         "router: cannot connect to \(address): \(detail); each connection uses two file descriptors, so "
           + "raise `ulimit -n`"
       case .cannotForward: "router: kernel forwarding is not available: \(detail); use the relay instead"
+      case .unencrypted:
+        "router: cannot open \(address), because the servers would take its clients for local ones and accept them "
+          + "without TLS; set `encryptsLocally` in the engine's options"
       case .stopped: "router: cannot open \(address) because the router has stopped"
       }
     }

@@ -9,6 +9,8 @@ package struct AccessRules: Hashable, Sendable {
   /// A server binds as `token:USER` to check an IAM token, and as `password:INSTANCE:USER` to check a password during a
   /// password overlap.
   package var loginPort: UInt16?
+  /// Whether the server is an instance, as opposed to one that only checks parameters or prepares an export.
+  package private(set) var servesClients = false
   /// Whether the accounts for IAM database authentication can log in.
   package var acceptsTokens = false
   /// Whether all clients are refused, because the server may still accept a password that is no longer valid.
@@ -33,8 +35,9 @@ package struct AccessRules: Hashable, Sendable {
   }
 
   package init() {}
-  /// Creates default rules, which require TLS if `parameters` enable one of Aurora's two parameters for that.
+  /// Creates an instance's default rules, which require TLS if `parameters` enable one of Aurora's two parameters for that.
   package init(parameters: [String: String]) {
+    servesClients = true
     requiresTLS = parameters.contains { name, value in
       ["rds.force_ssl", "require_secure_transport"].contains(name.lowercased())
         && !["0", "off", "false"].contains(value.lowercased())

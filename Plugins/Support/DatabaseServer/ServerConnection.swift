@@ -10,6 +10,11 @@ package protocol ServerInstanceState: Sendable {
   var isChanging: Bool { get }
 }
 
+/// A function that a session calls after sending a statement that may commit, so that an injected fault can hit it.
+///
+/// `mayWrite` examines the statement more closely, which takes time.
+package typealias CommitObserver = @Sendable (_ mayWrite: () -> Bool) -> Void
+
 /// A SQL connection from this process to a database server.
 ///
 /// The methods `begin` and `settle`, which come from `InstanceConnection`, count this connection's statements and
@@ -19,10 +24,7 @@ package final class ServerConnection<
 >: InstanceConnection {
   package typealias Thread = ServerSessionThread<Session>
   /// Opens a session on a server.
-  ///
-  /// The session calls the given closure after sending a statement that may commit, so that fault injection can
-  /// terminate the instance in the middle of a commit.
-  package typealias Opener = @Sendable (Attachment, @escaping @Sendable () -> Void) async throws(SQLError) -> Thread
+  package typealias Opener = @Sendable (Attachment, @escaping CommitObserver) async throws(SQLError) -> Thread
 
   package static var keepsClosedThread: Bool { false }
   /// How long a connection waits for an instance to finish replacing its attachment, in milliseconds.
@@ -56,8 +58,9 @@ package final class ServerConnection<
   }
   package func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread {
     do throws(SQLError) {
-      return try await opener(attachment) { [owner, instanceState] in
+      return try await opener(attachment) { [owner, instanceState] mayWrite in
         // `isArmed` means that the injected fault `terminateDuringNextCommit` is pending.
+        guard instanceState.withLock({ $0.isArmed }), mayWrite() else { return }
         if instanceState.withLock({ exchange(&$0.isArmed, with: false) }) { owner.terminate() }
       }
     } catch {
@@ -116,16 +119,35 @@ package final class ServerConnection<
   }
 
   package func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
-    try await runStatement(sql, isQuery: false) { try $0.execute(sql, parameters: parameters) }
+    try await call(sql, parameters, isQuery: false) { session throws(SQLError) in
+      try session.execute(sql, parameters: parameters)
+    }
   }
   package func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
-    try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
+    try await call(sql, parameters, isQuery: true) { session throws(SQLError) in
+      try session.query(sql, parameters: parameters)
+    }
   }
+  private func call<T: Sendable>(
+    _ sql: String, _ parameters: [SQLValue], isQuery: Bool, _ body: @escaping @Sendable (Session) throws(SQLError) -> T
+  ) async throws(SQLError) -> T {
+    try await runStatement(sql, isQuery: isQuery) { [self] session in
+      // A pending fault must know whether a query writes through a function.
+      if instanceState.withLock({ $0.isArmed }), StatementWords.onlyReads(sql, session.dialect) {
+        _ = session.use(by: sql)
+      }
+      guard isPooled else { return try body(session) }
+      return try session.refusingSessionChanges(of: sql, parameters: parameters) { () throws(SQLError) in
+        try body(session)
+      }
+    }
+  }
+  private var isPooled: Bool { state.setup?.isPooled == true }
   package func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
     let wasIn = isInTransaction
     try begin(sql, wasIn: wasIn)
     let thread = try await currentForQuery(wasIn: wasIn)
-    let feed = thread.feed(sql, cleanUp: cleanUp, parameters: parameters) { [self] isIn, error in
+    let feed = thread.feed(sql, isPooled: isPooled, cleanUp: cleanUp, parameters: parameters) { [self] isIn, error in
       settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: error != nil)
       let isEnded = instanceState.isTerminated
       if isEnded { close() }

@@ -23,23 +23,31 @@ package protocol ServerSession: SQLSession, AnyObject {
   func execute(setup: SessionSetup) throws(SQLError)
   /// Returns the session to the state in which it was opened, or returns false if that is impossible.
   func reset() throws(SQLError) -> Bool
+  /// What the session knows of the server's routines.
+  var routines: Routines { get }
+  /// Returns the name in lowercase and the SQL body, or else NULL, of each routine that can have effects.
+  func bodies(ofRoutines names: [String]) throws(SQLError) -> [SQLRow]
+  /// Returns a name and a value for the session's role, and for its locks, its settings and some of its variables.
+  func state(with variables: [String]) throws(SQLError) -> [SQLRow]
   /// Ends the connection, after which the server rolls back its open transaction.
   func close()
 }
 
 extension ServerSession {
-  /// Applies a setup, whose statements do not count as commits of the caller.
-  func prepare(_ setup: SessionSetup) throws(SQLError) {
+  /// Runs statements that do not count as commits of the caller.
+  func uncounted<T>(_ statements: () throws(SQLError) -> T) throws(SQLError) -> T {
     let wasReadOnly = exchange(&isReadOnly, with: true)
     defer { isReadOnly = wasReadOnly }
-    try execute(setup: setup)
+    return try statements()
+  }
+  /// Applies a setup.
+  func prepare(_ setup: SessionSetup) throws(SQLError) {
+    try uncounted { () throws(SQLError) in try execute(setup: setup) }
     if isInTransaction { throw SessionSetup.openTransaction }
   }
   /// Resets and prepares the session, and returns whether both have succeeded.
   func restore(_ setup: SessionSetup) -> Bool {
-    let wasReadOnly = exchange(&isReadOnly, with: true)
-    defer { isReadOnly = wasReadOnly }
-    return (try? reset()) == true && (try? prepare(setup)) != nil
+    (try? uncounted(reset)) == true && (try? prepare(setup)) != nil
   }
   /// Runs `body` in a transaction, which is rolled back if `body` throws and committed otherwise.
   package func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {

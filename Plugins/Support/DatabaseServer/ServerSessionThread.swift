@@ -49,21 +49,27 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   }
   /// Runs a statement whose rows are fetched on demand.
   ///
-  /// The rows of a statement that writes are withheld until it has ended, because the consumer may stop at any row.
+  /// The rows of a statement that may write are withheld until it has ended, because the consumer may stop at any row.
   /// When the statement ends, `cleanUp` is called, and then `finished`, which returns the error to report, if any.
   package func feed(
-    _ sql: String, cleanUp: (@Sendable (Session) -> Void)? = nil, parameters: [SQLValue],
+    _ sql: String, isPooled: Bool = false, cleanUp: (@Sendable (Session) -> Void)? = nil, parameters: [SQLValue],
     finished: @escaping @Sendable (_ isInTransaction: Bool, _ error: SQLError?) -> SQLError?
   ) -> RowFeed<SQLRow, SQLError> {
     let closed = SQLError(.connectionLost, "the connection is closed", sql: sql)
     return RowFeed(queue, batch: 256, closed: closed, cancelled: cancelled, interruption()) {
       $0
     } produce: { session, sink throws(SQLError) in
-      let isStreamed: Bool = StatementWords.onlyReads(sql, session.dialect)
-      try session.forEachRow(sql, parameters: parameters) { more in
-        sink.rows += more
-        return !isStreamed || sink.handOverBatch()
+      // In a transaction, an abandoned statement runs to its end.
+      let isStreamed: Bool =
+        StatementWords.onlyReads(sql, session.dialect)
+        && (session.isReadOnly || session.isInTransaction || !session.use(by: sql).mayWrite)
+      func run() throws(SQLError) {
+        try session.forEachRow(sql, parameters: parameters) { more in
+          sink.rows += more
+          return !isStreamed || sink.handOverBatch()
+        }
       }
+      if isPooled { try session.refusingSessionChanges(of: sql, parameters: parameters, run) } else { try run() }
     } finished: { [self] session, error in
       if let session { cleanUp?(session) }
       // Capturing `self` keeps `deinit` from closing the connection while rows are still being read.

@@ -12,7 +12,7 @@ struct PastProgram {
   /// The variables with which a client would connect elsewhere, or refuse the clone.
   private static let conflicting: Set<String> = [
     "PGHOSTADDR", "PGSERVICE", "PGTARGETSESSIONATTRS", "PGREQUIREAUTH", "PGSSLCRL", "PGSSLCRLDIR", "PGSSLNEGOTIATION",
-    "PGGSSENCMODE", "MYSQL_UNIX_PORT", "MYSQL_GROUP_SUFFIX",
+    "PGGSSENCMODE", "PGCLUSTER", "MYSQL_UNIX_PORT", "MYSQL_GROUP_SUFFIX",
   ]
 
   private let path: String
@@ -34,8 +34,10 @@ struct PastProgram {
   ///
   /// `SignalTrap` must be installed.
   func run(on target: ClientTarget) throws {
-    let variables: [String: String] =
-      try target.engine.kind.dialect == .postgresql ? libpqVariables(target) : mySQLVariables(target)
+    let isPostgreSQL: Bool = target.engine.kind.dialect == .postgresql
+    var variables: [String: String] = try isPostgreSQL ? libpqVariables(target) : mySQLVariables(target)
+    // Frameworks prefer this variable to those of the clients, and read it from a file if it is missing.
+    variables["DATABASE_URL"] = try url(of: target, scheme: isPostgreSQL ? "postgresql" : "mysql")
     var program: Program = Program.inheriting(path, arguments, adding: variables.map { "\($0.key)=\($0.value)" })
     program.environment.removeAll { Self.conflicting.contains(String($0.prefix { $0 != "=" })) }
     program.files = (STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO)
@@ -52,12 +54,20 @@ struct PastProgram {
     }
   }
 
+  private func url(of target: ClientTarget, scheme: String) throws -> String {
+    let server: ServerEngine = target.engine
+    let database: String = target.database ?? (scheme == "postgresql" ? "postgres" : "")
+    let parts: [String] = [server.engine.options.superuser, try server.password(), database].map {
+      $0.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? $0
+    }
+    return "\(scheme)://\(parts[0]):\(parts[1])@\(target.address)/\(parts[2])"
+  }
   private func libpqVariables(_ target: ClientTarget) throws -> [String: String] {
     let server: ServerEngine = target.engine
     return [
       "PGHOST": target.address.host, "PGPORT": "\(target.address.port)", "PGUSER": server.engine.options.superuser,
       "PGPASSWORD": try server.password(), "PGDATABASE": target.database ?? "postgres", "PGSSLMODE": "verify-full",
-      "PGSSLROOTCERT": server.engine.authorityFile(of: server.cluster),
+      "PGSSLROOTCERT": server.engine.authorityFile(of: server.cluster), "PSQLRC": "/dev/null",
     ]
   }
   /// Writes an option file, because MySQL's clients have no variables for the user and the certificate authority.
@@ -74,14 +84,14 @@ struct PastProgram {
       "MYSQL_HOST": host, "MYSQL_TCP_PORT": port, "MYSQL_USER": user, "MYSQL_PWD": try server.password(),
       "MYSQL_HOME": folder, "MARIADB_HOME": folder, "MYSQL_TEST_LOGIN_FILE": folder + "/no-login-file",
     ]
-    // The clients read ~/.my.cnf last, so it could lead them to the present database instead of the past one.
-    let name: String = URL(fileURLWithPath: path).lastPathComponent
-    if name.hasPrefix("mysql") || name.hasPrefix("mariadb") {
-      variables["HOME"] = folder
-    } else if let home = ProcessInfo.processInfo.environment["HOME"], Files.exists(home + "/.my.cnf") {
-      printToStderr(
-        "warning: \(home)/.my.cnf overrides the connection to the past; give the clients that \(printable(name)) runs "
-          + "the option --defaults-file=\"$MYSQL_HOME/my.cnf\"")
+    // The clients read ~/.my.cnf last, so it could lead them to the present database instead of the past one. The new
+    // home does not exist, because what the program stored there would be deleted with the clone.
+    if let home = ProcessInfo.processInfo.environment["HOME"], Files.exists(home + "/.my.cnf") {
+      variables["HOME"] = folder + "/no-home"
+      let name: String = URL(fileURLWithPath: path).lastPathComponent
+      if !name.hasPrefix("mysql"), !name.hasPrefix("mariadb") {
+        printToStderr("\(printable(name)) runs without its HOME, because \(home)/.my.cnf could lead to another server")
+      }
     }
     return variables
   }

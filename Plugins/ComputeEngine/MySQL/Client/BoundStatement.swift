@@ -64,6 +64,8 @@
     var repeatableDates: DatePlaces? {
       ["insert", "replace", "update", "delete", "select", "with"].contains(keyword) ? dates : nil
     }
+    /// Whether the text is one statement that changes rows.
+    var isOneChange: Bool { isSingle && ["insert", "replace", "update", "delete"].contains(keyword) }
     /// Whether the text is one call of a procedure.
     var isCall: Bool { isSingle && keyword == "call" }
 

@@ -27,7 +27,7 @@
     let instance: String?
     var isReadOnly = false
     /// Called when a statement that may commit has been sent, before its result is read.
-    var onCommitSent: (() -> Void)?
+    var onCommitSent: CommitObserver?
     /// Called after a statement that may have changed session state.
     ///
     /// The argument is the statement's text if the statement has only set the SQL mode, and nil otherwise.
@@ -54,6 +54,7 @@
     /// Whether `begin` has made the session read-only.
     private var hasRestrictedSession = false
     private(set) var commits = 0
+    let routines = Routines(.mysql)
     var dialect: StatementWords.Dialect { .mysql }
 
     /// Connects to a server.
@@ -177,7 +178,8 @@
       var changed = 0
       /// The number of complete results.
       var results = 0
-      var hasRows = false
+      /// The number of rows in all results.
+      var rows = 0
       /// Whether the statement was canceled because its remaining rows are not wanted.
       var wasCancelled = false
       var error: SQLError?
@@ -204,7 +206,7 @@
         mayCommit && hasBegun && statement.isCall && mysql_query(connection, "SAVEPOINT borealis_call") == 0
       var reply: Reply = send(statement.bytes, as: sql, isSingle: statement.isSingle, mayCommit: mayCommit, onRow)
       var dates: DatePlaces? = statement.repeatableDates
-      while let error = reply.error, error.has(ServerFailure.wrongValue), reply.results == 0, !reply.hasRows, !isLost,
+      while let error = reply.error, error.has(ServerFailure.wrongValue), reply.results == 0, reply.rows == 0, !isLost,
         let bytes = dates?.adapting(statement.bytes, to: error.message)
       {
         guard !Interruption.isCancelled else { throw .cancelled(sql, on: instance) }
@@ -226,7 +228,8 @@
       if let error = reply.error, !reply.wasCancelled || isLost {
         throw error.after(partialCommit: commits > commitsBefore)
       }
-      return reply.changed
+      // With RETURNING, the server sends the changed rows instead of their number.
+      return statement.isOneChange && reply.rows > 0 ? reply.rows : reply.changed
     }
     /// Sends statements, and reads all their results.
     private func send(
@@ -237,7 +240,7 @@
         var isSuccessful = bytes.withUnsafeBytes {
           mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
         }
-        if isSuccessful, mayCommit { onCommitSent?() }
+        if isSuccessful, mayCommit { onCommitSent?({ routines.mayWrite(sql) }) }
         isSuccessful = isSuccessful && mysql_read_query_result(connection) == 0
         var (reply, wantsRows) = (Reply(), onRow != nil)
         while isSuccessful {
@@ -245,7 +248,7 @@
           if let result = mysql_use_result(connection) {
             let columns = ResultColumns(of: result)
             while let row = mysql_fetch_row(result) {
-              reply.hasRows = true
+              reply.rows += 1
               guard wantsRows, onRow?(columns.row(row, of: result)) == false else { continue }
               // The server never finishes its reply to a script that is canceled between two statements.
               (wantsRows, reply.wasCancelled) = (false, isSingle && !wasInTransaction)

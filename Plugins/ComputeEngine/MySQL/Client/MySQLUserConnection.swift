@@ -26,7 +26,8 @@
       defer { isReady.raise() }
       _ = WorkerThread { [cutter] in if !isReady.wait(milliseconds: 5000) { cutter.cut() } }
       guard mysql_set_server_option(connection, MYSQL_OPTION_MULTI_STATEMENTS_OFF) == 0,
-        login.database.map({ mysql_select_db(connection, $0) }) ?? 0 == 0, mysql_autocommit(connection, 1) == 0
+        login.database.map({ mysql_select_db(connection, $0) }) ?? 0 == 0,
+        mysql_query(connection, MySQLSession.encodingSetup + ", autocommit = 1") == 0
       else {
         let failure = ServerFailure(of: connection)
         throw failure.error(failure.endsConnection ? .unavailable : failure.code, sql: nil, instance: nil)

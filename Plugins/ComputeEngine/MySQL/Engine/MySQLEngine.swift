@@ -15,7 +15,7 @@
     /// The directory in which each cluster has a subdirectory for its secrets and its instances.
     public let directory: String
     /// The options of the engine.
-    public let options: MySQLOptions
+    public private(set) var options: MySQLOptions
     package let mounter: any FileSystemMounter
     package let directories: ServerDirectories
     package let parameters: LiveParameters
@@ -68,7 +68,9 @@
 
     /// Starts an instance; the first writer creates the file system and the database.
     public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
-      let instance = MySQLEngineInstance(engine: self, start)
+      var engine: MySQLEngine = self
+      engine.options.freeSpace = options.freeSpace(for: start)
+      let instance = MySQLEngineInstance(engine: engine, start)
       try await instance.attach(start.storage)
       return instance
     }
@@ -96,7 +98,10 @@
     }
   }
 
-  extension MySQLEngine: DatabaseServerEngine {
+  extension MySQLEngine: DatabaseServerEngine, EncryptingEngine {
+    package var exemptsLocalClients: Bool {
+      options.host.hasPrefix("127.") && !options.encryptsLocally && !access.current.requiresTLS
+    }
     package var serverOptions: any ServerOptions { options }
     /// The servers that are running.
     var servers: [MySQLServer] { parameters.servers.compactMap { $0 as? MySQLServer } }

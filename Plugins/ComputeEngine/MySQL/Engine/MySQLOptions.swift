@@ -44,7 +44,8 @@
     /// block.
     ///
     /// When little space is free, statements that grow a table fail with "The table is full". If this property is nil,
-    /// tables grow until the disks are full, and all commits then wait.
+    /// the cluster measures the disks of storage in files or on other machines. With other storage, all commits then
+    /// wait once it is full.
     public var freeSpace: (@Sendable () -> MountCapacity)?
     /// The part of `freeSpace` that is reserved for the server's logs, up to one sixteenth of the disks' capacity.
     public var reserve = ByteCount.gibibytes(1)

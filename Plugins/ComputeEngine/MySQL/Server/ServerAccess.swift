@@ -22,7 +22,7 @@
     /// The server then uses a new plugin directory, with the library and links to the server's own plugins. MySQL needs
     /// some of its own plugins, so it gets the library only if their location is known.
     var hasAccessLibrary: Bool {
-      access.loginPort != nil && AccessLibrary.path != nil
+      access.servesClients && AccessLibrary.path != nil
         && (settings.flavor == .mariadb || installation.pluginDirectory != nil)
     }
     /// Whether the parameters ask for MariaDB's audit plugin.
@@ -34,11 +34,12 @@
     ///
     /// The path in `LD_PRELOAD` is relative to the server's working directory, the folder `local` beside `server`.
     var environment: [String] {
-      guard hasAccessLibrary, let port = access.loginPort else { return [] }
+      guard hasAccessLibrary else { return [] }
       return [
         "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
-        "BOREALIS_LOGIN_PORT=\(port)", "BOREALIS_RESERVED_CONNECTIONS=\(ServerSettings.reservedConnections)",
-      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : [])
+        "BOREALIS_RESERVED_CONNECTIONS=\(ServerSettings.reservedConnections)",
+      ] + (access.loginPort.map { ["BOREALIS_LOGIN_PORT=\($0)"] } ?? [])
+        + (settings.isReader ? ["BOREALIS_IS_READER=1"] : [])
         + (ReaderGuards.areOn ? ["BOREALIS_GUARDS_READERS=1"] : []) + topologyEnvironment
     }
     /// The variables with which the library answers Aurora's queries for the cluster's instances and for its version.
@@ -51,6 +52,12 @@
     ///
     /// For the library, it also creates the new plugin directory and writes the allow-list.
     func preparePlugins() throws(ServerError) -> [String] {
+      guard !access.servesClients || AccessLibrary.path != nil else {
+        throw ServerError(
+          .notInstalled, AccessLibrary.name,
+          "is needed to keep readers equal to the writer and sequences durable; install the package of Borealis, or "
+            + "build the library with `make tool` and put it beside the program")
+      }
       var arguments: [String] = []
       if isAudited {
         guard let own = installation.pluginDirectory, Files.exists(own + "/server_audit.so") else {

@@ -67,7 +67,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       ("gssencmode", "disable"),
       ("connect_timeout", "\(max(2, (timeoutMilliseconds + 999) / 1000))"), ("target_session_attrs", "any"),
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"), ("sslrootcert", "/dev/null/none"),
-      ("options", "-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1\(ownOptions)"),
+      ("options", "-c bytea_output=hex -c extra_float_digits=1\(ownOptions)"),
       ("keepalives_idle", "10"), ("keepalives_interval", "2"), ("keepalives_count", "3"),
     ]
     // Keepalives do not notice a lost machine while a statement is unacknowledged.
@@ -120,7 +120,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       "default_transaction_deferrable=off", "statement_timeout=0", "idle_in_transaction_session_timeout=0",
       "lock_timeout=\(use.lockMilliseconds)", "exit_on_error=off", "log_statement=none", "log_duration=off",
       "log_min_duration_statement=-1", "log_min_duration_sample=-1", "log_transaction_sample_rate=0",
-      "log_disconnections=off",
+      "log_disconnections=off", "datestyle=ISO",
     ]
     if version >= 14 { all.append("idle_session_timeout=0") }
     // A login event trigger could reject the connection.

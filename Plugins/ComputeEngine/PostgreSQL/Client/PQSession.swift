@@ -20,7 +20,7 @@ final class PQSession: ServerSession {
   /// The instance's name, for errors.
   let instance: String?
   /// Called after a statement that may commit has been sent, before its result is read.
-  var onCommitSent: (() -> Void)?
+  var onCommitSent: CommitObserver?
   /// Whether no statement can commit changes, as on a standby.
   var isReadOnly = false
   let connection: OpaquePointer
@@ -28,6 +28,7 @@ final class PQSession: ServerSession {
   private(set) var commits = 0
   private var isClosed = false
   private var preparedNames: Set<String> = []
+  let routines = Routines(.postgresql)
   var typeChoices: [Int: TypeChoice] = [:]
 
   /// Connects to a server, and blocks for at most the timeout.
@@ -43,6 +44,7 @@ final class PQSession: ServerSession {
       instance: instance, cutter: cutter, deadline: SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     ).open(target)
     isReadOnly = parameter("in_hot_standby") == "on"
+    if target.custom == nil { try useISODates() }
   }
   deinit { close() }
 
@@ -146,7 +148,7 @@ final class PQSession: ServerSession {
         : SQLError(.invalidArgument, PQSession.trimmed(PQerrorMessage(connection)), sql: sql, instance: instance)
     }
     if oneByOne { PQsetSingleRowMode(connection) }
-    if mayCommit { onCommitSent?() }
+    if mayCommit { onCommitSent?({ routines.mayWrite(sql) }) }
     let commitsBefore: Int = commits
     do { try receive(sql, mayCommit, isWithinTransaction: isWithinTransaction, body) } catch {
       // The types may have been chosen for an earlier schema.
@@ -276,7 +278,15 @@ final class PQSession: ServerSession {
   func execute(setup: SessionSetup) throws(SQLError) { for sql in setup.statements { try execute(sql) } }
   func reset() throws(SQLError) -> Bool {
     try execute("DISCARD ALL")
+    try useISODates()
     return true
+  }
+  /// Makes the server write dates in the format that can be decoded, and keeps the order in which it reads their parts.
+  ///
+  /// As an option of the login, this setting would replace the order that the user's role or database has.
+  private func useISODates() throws(SQLError) {
+    guard parameter("DateStyle")?.hasPrefix("ISO") == false else { return }
+    try execute("SET DateStyle = ISO")
   }
   func begin(_ kind: TransactionKind) throws(SQLError) {
     _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])

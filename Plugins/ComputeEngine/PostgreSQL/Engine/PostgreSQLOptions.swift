@@ -54,9 +54,8 @@ public struct PostgreSQLOptions: Sendable {
   public var overlayLimit = ByteCount.gibibytes(1)
   /// Returns the size and the free space of the storage nodes' disks, divided by the number of copies; must not block.
   ///
-  /// `df` shows this value for the mount, and `reserve` is compared with it. If it is nil, clients never get "No space
-  /// left on device", and all commits wait once the disks are full. Set it when the nodes store their data in files, as
-  /// `borealis up` does: for six copies on one disk, return one sixth of that disk.
+  /// `df` shows this value for the mount, and `reserve` is compared with it. If it is nil, the cluster measures the
+  /// disks of storage in files or on other machines. With other storage, all commits then wait once it is full.
   public var freeSpace: (@Sendable () -> MountCapacity)?
   /// The part of `freeSpace` that is reserved for the WAL.
   ///
