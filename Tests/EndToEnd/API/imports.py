@@ -82,6 +82,7 @@ def postgresql(work: Workspace) -> None:
         contains(moved.output, "was moved with its last commit", "boss is a superuser")
         equal(holds(work), [])
         contains(import_cluster(service, source, "shop", *options).output, "was moved")
+        contains(work.tool("up", "source", code=1), "was moved", "the cluster shop of the service")
         shutil.rmtree(source)
         (work.path / "source.key").unlink()
 
@@ -256,6 +257,8 @@ def machines(work: Workspace) -> None:
         command = family(process.pid)
         send(command[1:], signal.SIGSTOP)
         wait_until("nsenter has stopped", lambda: "State:\tT" in Path(f"/proc/{process.pid}/status").read_text())
+        contains(work.tool("up", "source", code=1), "was moved")
+        work.tool("claim", "source", "--as", "original")
         work.up("source")
         send(command, signal.SIGCONT)
         contains(finish_import(process, code=1).output, "only a copy")

@@ -9,13 +9,13 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from service_operations import attempt, findings
-from support.checks import equal, expect
+from support.checks import contains, equal, expect
 from support.ledger import ledgers
 from support.login import DATABASE, Login
 from support.machines import Fleet, Machine, isolate, settle
 from support.scenarios import run_scenarios
 from support.system import run
-from support.waiting import wait_until
+from support.waiting import TIMEOUT, wait_until
 
 
 def certs(fleet: Fleet, *arguments: str) -> str:
@@ -257,7 +257,31 @@ def outdated_machines(fleet: Fleet) -> None:
     login.sees("SELECT sum(n) FROM t", "15")
 
 
+def former_leader(fleet: Fleet) -> None:
+    """What a leader has left of a cluster neither starts nor changes the backup, and `status` names the leader."""
+    fleet.create("shop")
+    former = fleet.leader()
+    directory = former.directory / "clusters" / fleet.cluster("shop")["DbClusterResourceId"]
+    fleet.route(avoiding=former.name)
+    former.lose()
+    wait_until("another machine leads", lambda: fleet.leader() is not former, 1)
+    former.boot()
+
+    def refusal(*words: object) -> str:
+        command = former.command(fleet.binary, *words)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+        equal(done.returncode, 1)
+        return done.stderr
+
+    before = sorted(directory.rglob("*"))
+    for options in ((), ("--existing",)):
+        contains(refusal("up", directory, *options), "only stands in for a cluster")
+    wait_until("the leader is named", lambda: f"is machine {fleet.leader().name}" in refusal("status", directory), 1)
+    equal(sorted(directory.rglob("*")), before)
+    contains(refusal("snapshot", directory, "stray"), "only stands in for a cluster")
+
+
 if __name__ == "__main__":
     isolate()
     rebuilds = late_machine, isolated_machine, outdated_machines
-    run_scenarios(removed_founder, new_address, expired_authority, *rebuilds, setup=Fleet)
+    run_scenarios(removed_founder, new_address, expired_authority, former_leader, *rebuilds, setup=Fleet)

@@ -163,12 +163,13 @@ def clone(d: CommandLine, number: int) -> None:
 
 @operation("history", when=lambda d: d.layout == "single" and not d.repair and not d.standby and not d.should_be_paused)
 def salvage(d: CommandLine, number: int) -> None:
-    """Salvages the disks of a cluster that was killed while clients wrote, and then starts the cluster again."""
+    """Salvages the disks of a cluster that was killed while clients wrote, and then claims and starts it."""
     source, place, began = d.source(), d.fleet.place(f"copy{next(d.writers.numbers)}"), time.time()
     source.kill()
     d.fleet.unmount(source.directory)
     point = Point("the salvaged commit", d.writers.epoch, began, time.time() + PRECISION, d.version)
     d.ask(source, "salvage", place.directory)
+    d.ask(source, "claim", "--as", "original")
     d.start(source)
     d.start(place)
     d.adopt(place)

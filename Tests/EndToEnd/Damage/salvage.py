@@ -75,7 +75,8 @@ def crash(place: Place, keeping: set[str]) -> None:
 
 
 def fingerprint(directory: str) -> dict[Path, object]:
-    paths = sorted(Path(directory).rglob("*"))
+    """Describes all files but the records that the cluster was salvaged."""
+    paths = sorted(one for one in Path(directory).rglob("*") if not {"identity.json", "successors"} & set(one.parts))
     return {one: one.is_file() and (one.stat().st_mtime_ns, hashlib.sha1(one.read_bytes()).digest()) for one in paths}
 
 
@@ -220,6 +221,7 @@ def separate_copies(fleet: Fleet) -> None:
     place, other = start(fleet, *NO_BACKUP), fleet.place("other")
     place.stop()
     run("cp", "-a", place.directory, other.directory)
+    other.ask("claim", "--as", "copy")
     for copy, node in ((place, "n0"), (other, "n3")):
         update(copy.up(), 2 if copy is place else 4)
         if copy is other:

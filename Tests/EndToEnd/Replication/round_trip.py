@@ -77,6 +77,7 @@ def into_service(space: Workspace, application: Application, source: Login, flee
         contains(process.stdout.read(), "was moved with its last commit")
         equal(process.wait(TIMEOUT), 0)
     space.stop("shop")
+    space.tool("claim", "shop", "--as", "original")
     space.up("shop")
     compare("from one machine to a service of three", pause, arrived, connect(source))
     space.stop("shop")

@@ -68,6 +68,7 @@ def requests(binary: str) -> None:
         # A copy of the directory begins a chain of its own.
         twin = fleet.place("twin")
         shutil.copytree(shop.directory, twin.directory)
+        twin.ask("claim", "--as", "copy")
         for place in (shop, twin):
             place.ask("snapshot", place.name)
             place.ask("audit", "--verify")

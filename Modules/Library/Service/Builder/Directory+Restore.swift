@@ -15,7 +15,7 @@ extension Directory {
   ///   - source: A cluster directory, or the address of a backup destination, which may have a registered scheme.
   ///   - point: The point in time or the snapshot.
   ///   - name: The name of the new cluster, or nil if it replaces the original, which must be stopped. A replacement
-  ///     takes over the original's name, ports and passwords.
+  ///     takes over the original's name, ports and passwords, and the original no longer starts.
   ///   - password: The original's superuser password, which decrypts the secrets in its backup.
   ///   - keys: The keys of an encrypted backup, which are not needed if `source` is a cluster directory. The last key
   ///     also encrypts the new cluster.
@@ -30,7 +30,7 @@ extension Directory {
       if let place = try ProgramObjects.destination(named: source) { return try open(place, named: nil, keys) }
       return try BackupSource(source, named: nil, for: point, keys: keys.map(\.name), target: path)
     } create: {
-      try create(from: $0, at: point, as: name, password: password, edit)
+      try create(from: $0, namedAs: source, at: point, as: name, password: password, edit)
     }
   }
   /// Restores the backup in a destination of the program, like the method that takes an address.
@@ -45,11 +45,11 @@ extension Directory {
     try await restoring(keys: keys) {
       try open(source, named: nil, keys)
     } create: {
-      try create(from: $0, at: point, as: name, password: password, edit)
+      try create(from: $0, namedAs: nil, at: point, as: name, password: password, edit)
     }
   }
   private func create(
-    from backup: BackupSource, at point: PointInTime, as name: String?, password: String?,
+    from backup: BackupSource, namedAs written: String?, at point: PointInTime, as name: String?, password: String?,
     _ edit: (inout ClusterFile) -> Void
   ) throws -> [String] {
     guard var definition = try backup.definition() else {
@@ -61,10 +61,13 @@ extension Directory {
     file.key = try backup.inheritedKey()
     if name != nil { file.disableActionsOfOriginal() }
     edit(&file)
+    let replaced: Predecessor? = name == nil ? Predecessor(backup, namedAs: written) : nil
+    try replaced?.check()
     if name == nil { try backup.checkOriginalIsStopped(before: file) }
     _ = try backup.makeCluster(
       file, in: path, at: backup.resolve(point), isCopied: true, replacing: name == nil ? definition : nil)
-    return definition.differences(of: file, isReplacement: name == nil)
+    let warning: String? = replaced?.record(Succession(.replaced, byDirectory: path))
+    return definition.differences(of: file, isReplacement: name == nil) + (warning.map { [$0] } ?? [])
   }
   fileprivate func open(_ place: BackupDestination, named name: String?, _ keys: [any KeyProvider]) throws
     -> BackupSource

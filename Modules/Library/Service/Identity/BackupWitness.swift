@@ -54,10 +54,13 @@ struct BackupWitness: Sendable {
       (try? await sink.write(name, Array(StoredJSON.encode(succession).utf8))) != nil
     } ?? false
   }
-  /// Deletes the successions, as far as the destination allows it.
-  func removeSuccessions() async {
+  /// Deletes the successions from a time on, as far as the destination allows it.
+  func removeSuccessions(since time: UInt64 = 0) async {
+    let first: String = prefix + hexadecimal(time, digits: 16)
     _ = await withTimeout(milliseconds: 2 * Self.timeoutMilliseconds) {
-      for object in (try? await sink.listAll(prefix)) ?? [] { try? await sink.delete(object.name) }
+      for object in (try? await sink.listAll(prefix)) ?? [] where object.name >= first {
+        try? await sink.delete(object.name)
+      }
     }
   }
 }

@@ -9,11 +9,14 @@ package struct Predecessor: Sendable {
   /// The cluster's directory, if it was named.
   private let directory: String?
   private let witness: BackupWitness?
+  /// The succession that the directory had recorded before.
+  private var former: Succession?
 
   /// Describes the cluster of a backup, which the user has named as `written`.
   package init(_ source: BackupSource, namedAs written: String?) {
     let isOwn: Bool = source.file != nil && source.file?.identifier == (try? source.manifest())?.cluster
     (directory, witness) = (isOwn ? written : nil, BackupWitness(source.history))
+    former = directory.flatMap(DirectoryIdentity.load(from:))?.succession
   }
   /// Describes the cluster whose disks are salvaged; a copy of an existing directory stands only for itself.
   package init(salvaging source: SalvageSource, history: BackupHistory?) {
@@ -45,9 +48,9 @@ package struct Predecessor: Sendable {
         + "from starting; disable its unit"
   }
   /// Removes the record of a succession that has not taken place.
-  package func withdraw() {
-    if let directory { try? DirectoryIdentity.change(in: directory) { $0.succession = nil } }
-    if let witness { blocking { await witness.removeSuccessions() } }
+  package func withdraw(_ succession: Succession) {
+    if let directory { try? DirectoryIdentity.change(in: directory) { $0.succession = former } }
+    if let witness { blocking { await witness.removeSuccessions(since: succession.time) } }
   }
 
   /// Returns the directory that acts as the cluster in place of this one, if it is on this machine.

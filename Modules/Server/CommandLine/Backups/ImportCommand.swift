@@ -79,6 +79,7 @@ struct ImportCommand: ParsableCommand {
     }
     let moved: Predecessor? = found.doubt == nil ? Predecessor(opened, namedAs: source.source) : nil
     try moved?.check()
+    let succession: Succession = newSuccession()
     say(
       found.doubt.map { "importing a copy as of \(commit); this is not a move, because \($0)" }
         ?? "moving the cluster: the backup has its last commit (\(commit))")
@@ -92,7 +93,7 @@ struct ImportCommand: ParsableCommand {
       }
     }
     try service.perform(order(for: found, password: password)) {
-      moved?.withdraw()
+      moved?.withdraw(succession)
     } onProgress: { progress in
       // The first report shows that the service has accepted the import.
       if last == nil, let warning = moved?.record(succession) { printToStderr(warning) }
@@ -118,7 +119,7 @@ struct ImportCommand: ParsableCommand {
     say("cluster \(identifier) \(result), and no longer needs the source")
   }
 
-  private var succession: Succession {
+  private func newSuccession() -> Succession {
     let place: String = "the cluster \(identifier) of the service in \(DirectoryIdentity.resolved(directory))"
     return Succession(.moved, by: place, at: SystemClock.wallClock)
   }
