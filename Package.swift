@@ -696,7 +696,8 @@ let package = Package(
       name: "LifecycleTests",
       dependencies: [
         "Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisEncryption", "BorealisLeadership",
-        "BorealisLifecycle", "BorealisMachines", "BorealisService", "BorealisSystem", "BorealisTestSupport",
+        "BorealisLifecycle", "BorealisMachines", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+        "BorealisTestSupport",
       ],
       path: "Tests/Server/LifecycleTests", resources: [.copy("Fixtures")]),
     .testTarget(

@@ -324,7 +324,7 @@ PARTS = [
     Part("late-mounts", LONG, 20, 900,
          'unshare --mount Tests/EndToEnd/Destinations/run.py "$BOREALIS" backup_disk data_disk', needs_root=True),
     Part("backup-commands", LONG, 40, 900, 'Tests/EndToEnd/Time/commands.py "$BOREALIS"'),
-    Part("export", LONG, 90, 1200, scripts("Time", export="sqlite postgresql standby", one_table="postgresql"),
+    Part("export", LONG, 90, 1200, scripts("Time", export="sqlite postgresql", one_table="postgresql"),
          needs=("aws",)),
     Part("export-mysql", LONG, 150, 1800,
          'export PATH="/opt/mysql-8.4/bin:$PATH"; '
@@ -501,6 +501,8 @@ PARTS = [
     Part("engine-versions", LONG, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
          needs=(*WITH_PROXY, "mariadb")),
+    Part("minor-versions", LONG, 150, 1800, operations(minor_versions=""),
+         needs=("aws", "etcd", "postgresql-versions", "postgresql-extensions"), needs_root=True),
     Part("blue-green", LONG, 120, 1800, operations(blue_green="switches agreement"), needs=WITH_PROXY),
     Part("engine-versions-long", LONG, 280, 2400,
          operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions remains passwords",
@@ -509,8 +511,10 @@ PARTS = [
          needs=("aws",), needs_root=True),
 
     # PostgreSQL's replication with outside servers.
-    Part("postgresql-outside", PRODUCT, 25, 900, scripts("Replication", postgresql_rewinds="backtrack"),
-         needs=("aws",)),
+    Part("postgresql-outside", PRODUCT, 35, 900,
+         scripts("Replication", postgresql_rewinds="backtrack", postgresql_pages="torn_page"), needs=("aws",)),
+    Part("postgresql-pages", LONG, 40, 900, scripts("Replication", postgresql_pages="other_clients data_checksums"),
+         needs=("aws",), needs_root=True),
     Part("replication-notices", LONG, 30, 900, scripts("Replication", notices=""), needs=("aws",)),
     Part("postgresql-outside-long", LONG, 220, 2400, scripts("Replication", postgresql_outside="", postgresql_api=""),
          needs=("aws",)),

@@ -14,6 +14,8 @@ package struct HostPorts: Codable, Equatable, Sendable {
   package var writer: Int?
   /// The version of glibc that has sorted the database's indexes, if their order depends on it.
   package var collation: String?
+  /// The oldest version of PostgreSQL that may write to the volume, once a server has tried to start.
+  package var requiredVersion: String?
   /// The value of `ManagedNetwork.forwardsWrites` that the host has applied.
   package var forwardsWrites: Bool?
   package var region: RegionHost.Summary?

@@ -1,3 +1,4 @@
+import Borealis
 import BorealisSystem
 
 /// The file `network.json`, with which `borealis serve` gives each endpoint of a cluster an address of its own.
@@ -74,6 +75,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
     package var hosts: [String]
     /// Whether all machines run a release that checks collation versions; nil means false.
     package var checksCollations: Bool?
+    /// The machines that can take the writer, while their minor versions of PostgreSQL differ across a boundary.
+    package var versionSites: [WriterSite]?
     package var global: Global?
     package var blueGreen: BlueGreen?
 

@@ -57,6 +57,7 @@ final class ManagedHostService: ClusterFeature {
       engine.storageLimit.update(network.storageLimit, status, cluster, engine.engine.directories)
       definition.deployment.region?.forwardsWrites = network.forwardsWrites ?? true
       if let service = network.service {
+        (engine.engine as? PostgreSQLEngine)?.setMachines(service.versionSites ?? [])
         publish(ports: open, of: status, in: network)
         definition.deployment.region?.follow(service.global?.peers ?? [])
         definition.deployment.host?.forgetHosts(besides: service.hosts)
@@ -69,6 +70,7 @@ final class ManagedHostService: ClusterFeature {
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     new.collation = (engine.engine as? PostgreSQLEngine)?.collationVersion(of: engine.cluster)
+    new.requiredVersion = (engine.engine as? PostgreSQLEngine)?.requiredVersion(of: engine.cluster)?.description
     new.forwardsWrites = network.forwardsWrites
     new.region = definition.deployment.region?.summary
     let lacksLease: Bool = definition.deployment.host?.isLeaseExpired == true

@@ -57,7 +57,8 @@ struct StandbyService: ClusterFeature {
         try engine.beginPromotion(isForced: isForced) { cluster.showProgress("waiting for " + $0) }
       })
     } catch {
-      let advice: String = isForced ? "" : " With --force, it is promoted anyway, and may lack commits."
+      let advice: String =
+        isForced || error is ServerError ? "" : " With --force, it is promoted anyway, and may lack commits."
       throw ManagementError(
         .refused, "the cluster remains a standby: \((error as? SQLError)?.message ?? "\(error)").\(advice)")
     }

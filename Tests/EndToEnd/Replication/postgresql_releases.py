@@ -35,6 +35,7 @@ def upgrade(space: Workspace, outside: OutsidePostgreSQL) -> tuple[Shop, Exchang
     with OutsidePostgreSQL(shop.login, programs=PROGRAMS, path=space.path / "standby", port=STANDBY_PORT) as standby:
         exchange.flows()
         standby.sees(rows("sent"), shop.login.sql(rows("sent")))
+        shop.login.sees("SHOW full_page_writes", "on")
     equal(shop.events(ENDED), [])
     return shop, exchange
 

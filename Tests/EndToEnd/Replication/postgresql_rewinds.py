@@ -256,7 +256,9 @@ def major_upgrade(space: Workspace) -> None:
         outside.sql("ALTER SUBSCRIPTION export DISABLE")
         shop.reports(export="idle", feed="running")
         exchange.write()
-        contains(shop.ask("upgrade", "--engine-version", "18", code=1), "has not consumed the WAL")
+        started = shop.login.sql("SELECT pg_postmaster_start_time()")
+        contains(shop.ask("upgrade", "--engine-version", "18", code=1), "slot export has changes")
+        equal(shop.login.sql("SELECT pg_postmaster_start_time()"), started)
         outside.sql("ALTER SUBSCRIPTION export ENABLE")
         exchange.flows()
         with OutsidePostgreSQL(shop.login, programs=f"{installation('17.10')}/bin") as standby:

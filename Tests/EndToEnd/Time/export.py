@@ -13,7 +13,6 @@ from support.checks import contains, equal, expect
 from support.directory import Workspace
 from support.exported import Exported
 from support.login import MYSQL, POSTGRESQL, Login
-from support.outside_postgresql import OutsidePostgreSQL
 from support.scenarios import run_scenarios
 from support.system import family, free_port, send
 from support.waiting import TIMEOUT, wait_until
@@ -184,28 +183,6 @@ def postgresql(w: Workspace) -> None:
         equal(rows_of(plain), first)
 
 
-def standby(w: Workspace) -> None:
-    """The WAL that an outside standby replays has page images only with the setting that the manual names."""
-    login = start(w, "postgresql")
-    fill(login)
-    with OutsidePostgreSQL(standby_of=login) as outside:
-
-        def has_page_image(item: str) -> bool:
-            login.sql("CHECKPOINT")
-            first = login.sql("SELECT pg_current_wal_insert_lsn()")
-            last = login.sql(f"UPDATE orders SET item = '{item}' WHERE id = 1 RETURNING pg_current_wal_insert_lsn()")
-            outside.sees("SELECT item FROM orders WHERE id = 1", item)
-            folder = str(outside.path / "data/pg_wal")
-            records = w.run(str(outside.programs / "pg_waldump"), "-p", folder, "-s", first, "-e", last).stdout
-            contains(records, "UPDATE")
-            return " FPW" in records
-
-        expect(not has_page_image("off"), "the manual's advice is outdated")
-        w.tool("parameters", "shop", "set", "full_page_writes=on", "checkpoint_timeout=5min")
-        login.sees("SHOW full_page_writes", "on")
-        expect(has_page_image("on"), "the standby has received no page image")
-
-
 def follow(server: Exported, login: Login, engine: str, position: str) -> None:
     """Makes an export a replica of its cluster."""
     options = [f"HOST = '{login.host}'", f"PORT = {login.port}", f"USER = '{login.user}'", "SSL = 1"]
@@ -261,4 +238,4 @@ def mariadb(w: Workspace) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(sqlite, postgresql, standby, mysql, mariadb, setup=Workspace)
+    run_scenarios(sqlite, postgresql, mysql, mariadb, setup=Workspace)

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisPostgreSQL
 import BorealisSystem
 
 // Applies a *patch*, which restarts servers with the installed minor version and the pending parameters.
@@ -8,6 +9,8 @@ import BorealisSystem
 extension EngineService {
   /// The time that the readers may take to start.
   private static let readerTimeout = Duration.seconds(600)
+  /// The time that another machine may take to report a version that has just been installed.
+  private static let reportDelay: Duration = .seconds(15)
 
   /// Tests the patch with a temporary reader on each host that needs it, then restarts the instances, and returns what
   /// was done.
@@ -32,12 +35,26 @@ extension EngineService {
     await definition.apply()
     let instances = await localInstances()
     guard isForced || instances.contains(where: \.needsPatch) else { return [] }
+    if instances.contains(where: \.isWriter) { try await checkVersionOfWriter() }
     cluster.showProgress("trying the change on a temporary reader")
     try await cluster.resume()
     do { try await cluster.tryReader() } catch {
       throw ManagementError(.refused, "the temporary reader has failed: \(error)")
     }
     return ["a temporary reader has started and answered a query"]
+  }
+
+  /// Throws if the writer would not start with the installed version, which a reader does not reveal.
+  private func checkVersionOfWriter() async throws {
+    guard let postgreSQL = engine.engine as? PostgreSQLEngine, engine.standbySource == nil else { return }
+    let deadline: ContinuousClock.Instant = .now + Self.reportDelay
+    while let problem = await onThread({ [name = engine.cluster] in postgreSQL.versionProblem(of: name) }) {
+      guard .now < deadline, postgreSQL.reasonToYieldWriter(of: engine.cluster) != nil else {
+        throw ManagementError(.refused, problem)
+      }
+      cluster.showProgress("waiting for another zone to report the new version")
+      try await Task.sleep(for: .milliseconds(250))
+    }
   }
 
   func restartWriter(isForced: Bool, timeout: Duration) async throws -> [String] {

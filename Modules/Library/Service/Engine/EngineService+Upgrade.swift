@@ -22,6 +22,8 @@ extension EngineService {
       try await cluster.verifyLatestBackup()
       // The snapshot needs all commits in the backup, and archiving most of them now shortens the downtime.
       try await cluster.archive()
+      // A slot can have fallen behind meanwhile.
+      try await checkSlots(to: version, postgreSQL)
     }
     guard let writer = await localInstances().first(where: \.isWriter) else {
       throw ManagementError(.refused, "the writer has moved; try again")
@@ -75,6 +77,11 @@ extension EngineService {
     }
     guard obstacles.isEmpty else { throw ManagementError(.refused, obstacles.joined(separator: "\n")) }
     try await performInAllRegions(Step(kind: .findVersion, number: version))
+    let problem: String? = try await onThread(throwing: { [name = engine.cluster] in
+      try postgreSQL.writerObstacle(of: name) ?? postgreSQL.reasonToYield(newDatabaseOf: .find(version: version))
+    })
+    if let problem { throw ManagementError(.refused, problem) }
+    try await checkSlots(to: version, postgreSQL)
     let (parameters, places) = (postgreSQL.parameters.current, PostgreSQLInstallation.places)
     let unsupported = try await onThread(throwing: {
       try PostgreSQLInstallation.find(version: version).unsupported(among: parameters, in: places)
@@ -86,6 +93,12 @@ extension EngineService {
       throw ManagementError(.refused, lines.joined(separator: "\n"))
     }
     return from
+  }
+  private func checkSlots(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws {
+    let obstacles: [String] = try await withAdmin(postgreSQL) {
+      try $0.obstaclesInSlots(toUpgradeTo: .find(version: version), parameters: postgreSQL.parameters.current)
+    }
+    guard obstacles.isEmpty else { throw ManagementError(.refused, obstacles.joined(separator: "\n")) }
   }
   private func withAdmin<T: Sendable>(
     _ postgreSQL: PostgreSQLEngine, _ body: @escaping @Sendable (AdminClient) throws -> T

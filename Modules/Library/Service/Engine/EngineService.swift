@@ -104,6 +104,9 @@ final class EngineService: ClusterFeature {
         status.instances[i].pendingRestart = (status.instances[i].pendingRestart ?? []) + [Self.pendingClass]
       }
       status.addDefinitionProblems((engine.engine as? PostgreSQLEngine)?.notesOnOmittedParameters ?? [])
+      if let problem = (engine.engine as? PostgreSQLEngine)?.versionProblem(of: engine.cluster) {
+        status.addDefinitionProblems(["a new writer would not start on this machine: \(problem)"])
+      }
       return status
     }
   }

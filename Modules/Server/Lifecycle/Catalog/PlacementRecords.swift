@@ -1,3 +1,4 @@
+import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
 
@@ -95,6 +96,10 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var writer: String?
   /// The version of glibc that has sorted the database's indexes, as the hosts have last reported it.
   var collation: String?
+  /// The oldest version of PostgreSQL that may write to the volume, or nil if every minor version may.
+  var requiredVersion: String?
+  /// The value of `ManagedNetwork.Service.versionSites`.
+  var versionSites: [WriterSite]?
   /// The latest primary of a global cluster that the volume has named.
   var primary: RegionHost.Summary.Primary?
   /// Whether the database may have the replication objects of a blue/green deployment; nil for no.

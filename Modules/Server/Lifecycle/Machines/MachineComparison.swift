@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
+import BorealisPostgreSQL
 
 /// Compares the facts in the machines' reports, without any I/O.
 struct MachineComparison {
@@ -195,8 +196,8 @@ struct MachineComparison {
         facts.engines?.first { $0.title == engine.title && $0.precedes(engine) }.map {
           Self.difference(
             name, "version of \(engine.title)",
-            "has version \($0.version) of \(engine.title), but machine \(other) has \(engine.version); update its package"
-          )
+            "has version \($0.version) of \(engine.title), but machine \(other) has \(engine.version)"
+              + "\($0.consequence(ofPreceding: engine)); update its package")
         }
       }
     }
@@ -206,6 +207,14 @@ struct MachineComparison {
 extension MachineFacts.Engine {
   /// A name such as `PostgreSQL 17`.
   fileprivate var title: String { "\(EngineKind.all.first { $0.name == name }?.title ?? name) \(series)" }
+  /// Returns a clause for a newer version after whose first write this one must not write, or else nothing.
+  fileprivate func consequence(ofPreceding other: Self) -> String {
+    guard name == "postgresql", let floor = MinorVersion(other.version)?.floor, let own = MinorVersion(version),
+      own < floor
+    else { return "" }
+    return ", so it cannot run the writer of a cluster that \(floor) or later has written to, and the other writers "
+      + "stay on the older version until two zones have the newer one"
+  }
   fileprivate func precedes(_ other: Self) -> Bool {
     let numbers: [[Int]] = [version, other.version].map { $0.split { !$0.isNumber }.compactMap { Int($0) } }
     return numbers[0].lexicographicallyPrecedes(numbers[1])

@@ -12,9 +12,14 @@ extension PlacementPlan {
   func suitable(
     among possible: [MachineRecord], for cluster: ClusterRecord, instance: String, _ placement: ClusterPlacement
   ) -> [MachineRecord] {
+    let needsWriter: Bool = !placement.hosts.contains {
+      $0.instance != instance && view.report(of: $0)?.ports?.holdsVolume == true
+    }
     let criteria: [(String) -> Bool] = [
       { !placement.hasFailedToStart(instance, on: $0) },
       { canStart(cluster, on: $0) },
+      { !isOutdated($0, for: cluster, placement) },
+      { !needsWriter || !isHeldBack($0, for: cluster, placement) },
       { access(of: $0, toBackupOf: cluster).isUsable },
       { view.report(of: $0)?.hasWrongClock != true },
       { !view.isSlow($0) },

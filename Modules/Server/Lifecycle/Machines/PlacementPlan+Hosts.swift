@@ -29,6 +29,7 @@ extension PlacementPlan {
       wanted = [(last ?? ClusterPlacement.storageInstance, "a")]
     }
     noteCollation(writer: writer, &placement)
+    noteVersions(of: cluster, writer: writer, &placement)
     let collation = requiredCollation(of: cluster, placement, hasWriter: writer != nil)
     // A replaced writer keeps its role until it learns of its successor, so the real one can be either of two.
     func reachesWriter(_ machine: String) -> Bool {
@@ -47,6 +48,7 @@ extension PlacementPlan {
       guard collation == nil || catalog.machine(host.machine)?.collation == collation else { return false }
       let others: [MachineRecord] = candidates(for: host.instance)
       if host == writer, shouldMoveForBackup(host, of: cluster, to: others) { return false }
+      if shouldMoveForVersion(host, of: cluster, placement, to: others) { return false }
       return mayStay(host, isWriter: host == writer || writer == nil, placement, candidates: others)
     }
     // If the reason for moving the writer has ended, its second host is no longer needed.
@@ -54,13 +56,15 @@ extension PlacementPlan {
       staying.removeAll { $0.instance == writer.instance && !writers.contains($0) }
     }
     // The writer keeps running until another instance can take over from it.
-    let hasSuccessor = staying.contains { canTakeOver($0, from: writer, of: cluster) }
+    let hasSuccessor = staying.contains { canTakeOver($0, from: writer, of: cluster, placement) }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
     // A removed host that runs the writer passes the writer role to another host when it stops, and must not choose a
     // host that is still starting. If an instance can take over, new hosts therefore wait for the removed ones to exit.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
     // No host is added during a failover either, because its start would slow down the promotion.
-    let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
+    let isPromoting: Bool =
+      writer == nil
+      && staying.contains { view.report(of: $0)?.ports != nil && !refusesWriter($0, of: cluster, placement) }
     guard !isPromoting || !view.recentWriters.contains(cluster.network) else { return }
     for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
       guard let machine = best(of: candidates(for: instance.id), zone: instance.zone, besides: placement.hosts) else {
@@ -77,9 +81,11 @@ extension PlacementPlan {
   /// The placeholder never accepts clients. In a secondary cluster, it also does not wait for its successor's reader,
   /// which cannot start while the primary is down.
   private func canTakeOver(
-    _ host: ClusterPlacement.Host, from writer: ClusterPlacement.Host?, of cluster: ClusterRecord
+    _ host: ClusterPlacement.Host, from writer: ClusterPlacement.Host?, of cluster: ClusterRecord,
+    _ placement: ClusterPlacement
   ) -> Bool {
     guard let ports = view.report(of: host)?.ports else { return false }
+    guard host == writer || !refusesWriter(host, of: cluster, placement) else { return false }
     return ports.hasInstance || host.instance == ClusterPlacement.storageInstance && cluster.replication != nil
       || writer?.instance == ClusterPlacement.storageInstance && catalog.isSecondaryCluster(cluster)
   }

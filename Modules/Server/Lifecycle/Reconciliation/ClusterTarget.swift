@@ -220,6 +220,7 @@ extension Catalog {
       machines: machines.filter { $0.state != .removed }.map(\.address),
       hosts: record.placement?.hosts.map(\.name) ?? [],
       checksCollations: areMachinesUpgraded ? true : nil)
+    service.versionSites = record.placement?.versionSites
     if let replication = record.replication {
       let others: [String] = (globalCluster(of: record)?.members ?? []).filter { $0 != record.id }
       service.global = ManagedNetwork.Global(

@@ -90,6 +90,7 @@ extension PostgreSQLEngine {
   package func collationVersion(of cluster: String) -> String? { collations.withLock { $0[cluster]?.record?.version } }
   /// Returns why a writer would refuse to start here, according to the last start of a server.
   public func writerObstacle(of cluster: String) -> String? {
+    if let reason = writerObstacle(of: cluster, withVersions: installedVersions) { return reason }
     guard let seen = collations.withLock({ $0[cluster] }),
       case .refuse(let reason) = Collation.decide(
         seen.record, installed: seen.installed, requested: parameters.current[Collation.versionParameter],

@@ -18,6 +18,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   let hints: ConnectionHints
   /// The collation versions of the volume and of this machine at the last start of a server, by cluster.
   let collations = Guarded<[String: (record: CollationRecord?, installed: String?)]>([:])
+  let versions: Guarded<KnownVersions> = Guarded(KnownVersions())
   /// The replication with outside servers that a writer of this process has reported last, by cluster.
   let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
   /// What the writer follows, for as long as the cluster is a standby cluster.

@@ -222,6 +222,7 @@ private struct View {
             + "its tables to pg_default (ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default) and drop it")
       }
       try removeSlots(in: data)
+      try files.turnOffDataChecksums()
     }
     return false
   }

@@ -69,6 +69,9 @@ struct ServerStarter: Sendable {
     let places = try options.majorVersion.map {
       [try PostgreSQLInstallation.find(version: $0, in: options.places).directory]
     }
+    if let reason = try engine.reasonToYield(newDatabaseOf: .find(in: places ?? options.places)) {
+      throw ServerError(.notInstalled, "the writer of \(cluster)", reason)
+    }
     let locale = try chooseLocale(files)
     onWait("initdb to create the database")
     try withInitializerMount(files, in: directory, account, limit) { mount in
@@ -148,8 +151,10 @@ struct ServerStarter: Sendable {
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
     var recovery: ServerConfiguration.Recovery? = recovery
-    if case .following = recovery { try checkCollationOfStandby(files) }
+    let isFollowing: Bool = if case .following = recovery { true } else { false }
+    if isFollowing { try checkCollationOfStandby(files) }
     var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
+    try checkVersion(files, writes: storage.role == .writer && !isFollowing)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
     let isQuiet: Bool = try engine.settleCopy(of: cluster, on: storage, files, features)
     var rewind: RewindHandler? = try RewindHandler(self, storage, files)
@@ -178,6 +183,7 @@ struct ServerStarter: Sendable {
       }
       if let collation { configuration.restrict(as: collation) }
       configuration.overrides[RewindHandler.positionSetting] = rewind?.position
+      if storage.role == .writer { configuration.overrides[VersionRecord.setting] = "on" }
       // A writer whose database may still have an outdated password refuses clients until `setPasswords` has run.
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
@@ -188,7 +194,7 @@ struct ServerStarter: Sendable {
       }
       register(server)
       if let collation { IndexWatch.start(self, on: server, files, collation) }
-      if let rewind { ReplicationMonitor.start(self, on: server, ended: rewind.record.ended) }
+      if let rewind { ReplicationMonitor.start(self, on: server, files, ended: rewind.record.ended) }
       return (server, configuration.certificates)
     }
   }
@@ -245,6 +251,10 @@ struct ServerStarter: Sendable {
     configuration.readData = { name in
       let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
       return file.flatMap { try? files.read($0, at: 0, count: 4096) }.map { String(decoding: $0, as: UTF8.self) }
+    }
+    if case .writer = storage {
+      configuration.logsPageImages = try PageImages.areNeeded(by: configuration, on: files)
+      configuration.onLaunch = { PageImages.awaitBaseBackup(of: $0, files) }
     }
     if case .reader(_, let writer) = storage {
       guard let writer else {

@@ -34,6 +34,11 @@ package struct PostgreSQLExport {
     self.job = job
     isStandby = try StandbyRecord.read(from: job.files) != nil
     installation = try PostgreSQLInstallation.find(version: version)
+    if let required = try VersionRecord.required(on: job.files),
+      let reason = installation.release.obstacle(required: required)
+    {
+      throw ServerError(.notInstalled, "the export", reason)
+    }
     owner = try ServiceUser.needed(PostgreSQLOptions().serviceUser)
     try SystemFiles.checkTraversal(to: data, for: owner)
   }

@@ -1,5 +1,6 @@
 import BorealisComputeEngine
 import BorealisCore
+import BorealisFileSystem
 import BorealisSystem
 
 /// What is known about the replication between one server and servers outside the cluster.
@@ -9,9 +10,13 @@ final class ReplicationReport: Sendable {
   let standbyLog: Guarded<StandbyLog> = Guarded(StandbyLog())
   /// The last state of a standby cluster's `StandbyMonitor`.
   let standby: Guarded<StandbyWatch?> = Guarded(nil)
+  /// Whether `PageImages.begin` has succeeded, which runs under this lock.
+  let hasPageImages: Guarded<Bool> = Guarded(false)
+  let onBaseBackup: Callback<@Sendable () -> Void> = Callback()
 
   /// Examines a line of the server's log.
   func note(_ line: String, isStandby: Bool) {
+    if PageImages.isBaseBackup(line) { onBaseBackup.take()?() }
     if isStandby { standbyLog.withLock { $0.note(line) } } else { log.withLock { $0.note(line) } }
   }
 }
@@ -21,16 +26,17 @@ final class ReplicationReport: Sendable {
 /// Each query has a new connection, so that the monitor occupies no connection slot and no database in between.
 struct ReplicationMonitor {
   private let starter: ServerStarter
+  private let files: VolumeFileSystem
   /// The OIDs of the subscriptions that a rewind has ended.
   private let ended: [Int]
   private var subscriptions: [Int: SubscriptionWatch] = [:]
 
   /// Monitors a writer that has just started, until it ends.
-  static func start(_ starter: ServerStarter, on server: PostgreSQLServer, ended: [Int]) {
+  static func start(_ starter: ServerStarter, on server: PostgreSQLServer, _ files: VolumeFileSystem, ended: [Int]) {
     // A service runs many servers.
     let pause: UInt64 = server.configuration.access.isBehindGateways ? 5000 : 2000
     _ = WorkerThread("replication") { [weak server] in
-      var monitor: ReplicationMonitor = ReplicationMonitor(starter: starter, ended: ended)
+      var monitor: ReplicationMonitor = ReplicationMonitor(starter: starter, files: files, ended: ended)
       while server.map({ monitor.continues(on: $0) }) == true { ThreadSignal().wait(milliseconds: pause) }
     }
   }
@@ -46,9 +52,15 @@ struct ReplicationMonitor {
     }
     return true
   }
-  private mutating func examine(_ server: PostgreSQLServer) throws(SQLError) -> [ExternalReplication] {
+  private mutating func examine(_ server: PostgreSQLServer) throws -> [ExternalReplication] {
     let session: PQSession = try PQSession(server.ownTarget(for: .replication))
     defer { session.close() }
+    if try session.query(PageImages.query, parameters: []).first?.get(0) == true,
+      try PageImages.begin(on: server, files)
+    {
+      // A page that has changed since the last checkpoint gets its image only after the next one.
+      _ = WorkerThread { _ = try? PQSession(server.ownTarget(for: .checkpoint)).execute("CHECKPOINT", parameters: []) }
+    }
     let version: Int = server.installation.version
     var found: [ExternalReplication] = try session.replicationSlots() + session.slotlessReplicas()
     let listed: [ListedSubscription] = try session.subscriptions(version: version)

@@ -87,6 +87,8 @@ struct RewindHandler {
     }
     // Prepared transactions that were only in the WAL now have files, and the control file has lost their limit.
     writer.requirements = try DataRequirements(files)
+    try PageImages.forget(on: files)
+    writer.logsPageImages = try PageImages.areNeeded(by: writer, on: files)
     record.pending = nil
     try record.write(to: files)
   }

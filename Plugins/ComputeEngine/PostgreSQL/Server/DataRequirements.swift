@@ -9,6 +9,7 @@ package struct DataRequirements: Sendable {
   private var slots = 0
   private var logicalSlots = 0
   var preparedTransactions = 0
+  var hasPhysicalSlots: Bool { slots > logicalSlots }
 
   /// The parameters that the data can constrain.
   package static let names = ["wal_level", "max_replication_slots", "max_prepared_transactions"]

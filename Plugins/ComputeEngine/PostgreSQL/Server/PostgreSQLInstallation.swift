@@ -17,9 +17,13 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// A description such as `PostgreSQL 15.20 in /usr/lib/postgresql/15/bin`.
   public var description: String { "PostgreSQL \(fullVersion) in \(directory)" }
 
-  private var minorVersion: Int { Int(fullVersion.drop { $0 != "." }.dropFirst().prefix(while: \.isNumber)) ?? 0 }
   /// The path of a program.
   func program(_ name: String) -> String { directory + "/" + name }
+  /// Returns whether a server whose libraries are in `folder` can find the one with the given name.
+  static func hasLibrary(_ name: String, in folder: String) -> Bool {
+    let path: String = name.hasPrefix("/") ? name : folder + "/" + name.trimmingPrefix("$libdir/")
+    return ["", ".so", ".dylib"].contains { SystemFiles.exists(path + $0) }
+  }
 
   /// The default search path: the directories of Debian, of the PostgreSQL project's packages and of Homebrew, and
   /// `PATH`.
@@ -53,7 +57,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     }
     let usable = found.filter { versions.contains($0.version) }
     return (
-      usable.sorted { ($1.version, $1.minorVersion, $0.directory) < ($0.version, $0.minorVersion, $1.directory) },
+      usable.sorted { ($1.release, $0.directory) < ($0.release, $1.directory) },
       found.filter { !versions.contains($0.version) }, failure
     )
   }

@@ -85,9 +85,10 @@ package final class PostgreSQLServer: Sendable {
     self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
-    settingsFile = Guarded(SettingsFile(parameters: parameters))
+    let file: SettingsFile = SettingsFile(parameters: parameters, logsPageImages: configuration.logsPageImages)
+    settingsFile = Guarded(file)
     ServerFiles.removeLeftovers(notedIn: files.directory)
-    try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
+    try files.write(file.all, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
     models = hasModels ? try ModelSocket(configuration.features.models, in: files.directory, owner: owner) : nil
     let (log, leftovers) = (LastLines(Self.linesKept), LeftoversOnEnd())
@@ -155,10 +156,15 @@ package final class PostgreSQLServer: Sendable {
     return parameters
   }
   /// Rewrites the configuration file and makes the server reload it.
-  func reload(_ parameters: [ServerParameter]) throws(ServerError) {
+  func reload(_ parameters: [ServerParameter]) throws(ServerError) { try changeSettings { $0.parameters = parameters } }
+  /// Turns `full_page_writes` on, unless the user has set it.
+  func logPageImages() throws(ServerError) {
+    if !configuration.logsPageImages { try changeSettings { $0.logsPageImages = true } }
+  }
+  private func changeSettings(_ change: (inout SettingsFile) -> Void) throws(ServerError) {
     try settingsFile.withLock { file throws(ServerError) in
       var changed: SettingsFile = file
-      changed.parameters = parameters
+      change(&changed)
       try files.writeSettings(changed.all)
       file = changed
     }
@@ -183,7 +189,7 @@ package final class PostgreSQLServer: Sendable {
   /// Reloads the configuration if the automatic `commit_delay` must be added to it, changed or removed.
   func applyCommitDelay() {
     // This reads from the volume, which can block, so no lock is held.
-    let isAltered: Bool = alteredSettings.contains { $0.name.lowercased() == "commit_delay" }
+    let isAltered: Bool = configuration.alteredSettings.contains { $0.name.lowercased() == "commit_delay" }
     do throws(ServerError) {
       try settingsFile.withLock { file throws(ServerError) in
         var changed: SettingsFile = file

@@ -68,6 +68,8 @@ package struct ServerConfiguration: Sendable {
   ///
   /// They override lower values in `parameters`.
   var requirements = DataRequirements()
+  /// Whether `full_page_writes` is on from the start, unless the user has set it.
+  var logsPageImages: Bool = false
   /// The disk capacity for one copy of the volume, or nil if it is unknown; it limits how much WAL the server keeps.
   package var diskCapacity: ByteCount?
   /// The value of `log_startup_progress_interval`, which version 15 and later have.

@@ -223,8 +223,8 @@ struct ServerFiles: Sendable {
       ("application_name", configuration.instance.name), ("connect_timeout", "2"), ("gssencmode", "disable"),
       // This keeps libpq from using files in the home directory of the server's user.
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"),
-      // The timeout is set for this connection only, so that other replication clients keep the longer default.
-      ("options", "-c wal_sender_timeout=10s"),
+      // These are set for this connection only, so that other replication clients keep the longer timeout and the log.
+      ("options", "-c wal_sender_timeout=10s -c log_replication_commands=off"),
       // An unreachable writer is detected after about five seconds.
       ("keepalives_idle", "2"), ("keepalives_interval", "1"), ("keepalives_count", "3"), ("tcp_user_timeout", "5000"),
     ]

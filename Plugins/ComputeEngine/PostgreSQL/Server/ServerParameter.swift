@@ -3,7 +3,7 @@ import BorealisCore
 import BorealisKeepalive
 
 /// A parameter of a server, with the reason for its value.
-struct ServerParameter: Sendable {
+struct ServerParameter: Equatable, Sendable {
   /// Where a parameter is set, which determines what can override it.
   enum Place: Sendable {
     /// The parameter is in `postgresql.conf`, and `ALTER SYSTEM`, roles and databases can override it.
@@ -87,6 +87,12 @@ extension ServerParameter {
     return values.map { ServerParameter(name: $0, value: "\($1)", reason: "follows the instance's processors") } + path
   }
 
+  static let noPageImages: ServerParameter = ServerParameter(
+    name: "full_page_writes", value: "off",
+    reason: "the volume applies each page write atomically, so torn pages cannot occur")
+  static let pageImages: ServerParameter = ServerParameter(
+    name: "full_page_writes", value: "on", reason: "the WAL is replayed outside the cluster, where a page can be torn")
+
   private static func durability(_ settings: ServerSettings) -> [ServerParameter] {
     // Unless `fsync` is off, version 13 syncs every file of the database individually before WAL replay. A server whose
     // writes are discarded needs no durability, so it turns `fsync` off to start sooner.
@@ -106,9 +112,7 @@ extension ServerParameter {
         name: "wal_sync_method", value: "fdatasync",
         reason: "one flush covers all pending writes, whereas the O_SYNC methods flush on every write",
         place: .commandLine),
-      ServerParameter(
-        name: "full_page_writes", value: "off",
-        reason: "the volume applies each page write atomically, so torn pages cannot occur"),
+      noPageImages,
       ServerParameter(
         name: "restart_after_crash", value: "off",
         reason: "the cluster handles restarts and failover, because the server may have been fenced",
@@ -311,6 +315,9 @@ extension ServerParameter {
     ServerParameter(
       name: "log_checkpoints", value: "on",
       reason: "failover time depends on checkpoints, and the cluster tracks their progress in the log",
+      place: .commandLine),
+    ServerParameter(
+      name: "log_replication_commands", value: "on", reason: "a base backup turns full_page_writes on",
       place: .commandLine),
     ServerParameter(
       name: "log_min_messages", value: "warning", reason: "the cluster parses messages below the level 'fatal'",

@@ -4,6 +4,8 @@
 struct SettingsFile: Sendable {
   /// The cluster's parameters and those of the user.
   var parameters: [ServerParameter]
+  /// Whether `full_page_writes` is on, unless the user has set it.
+  var logsPageImages: Bool = false
   /// The automatic `commit_delay` in microseconds, or 0 for none.
   var commitDelay: UInt64 = 0
   /// Whether `ALTER SYSTEM` has set `commit_delay`.
@@ -15,6 +17,7 @@ struct SettingsFile: Sendable {
   ///
   /// A user who has chosen a delay gets no automatic `commit_siblings` either, which would change what that delay does.
   var all: [ServerParameter] {
+    let parameters: [ServerParameter] = parameters.map { logsPageImages && $0 == .noPageImages ? .pageImages : $0 }
     if let value = upstream?.connection {
       return parameters + [ServerParameter(name: "primary_conninfo", value: value, reason: "the cluster's source")]
     }

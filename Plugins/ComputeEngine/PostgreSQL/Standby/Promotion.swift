@@ -1,5 +1,6 @@
 import BorealisComputeEngine
 import BorealisCore
+import BorealisFileSystem
 import BorealisSystem
 
 /// The evidence that a standby has every commit of its source, and that the source makes no further ones.
@@ -96,6 +97,7 @@ extension PostgreSQLEngine {
       try examine(server, on: session, into: &proof)
       switch isForced ? .proved : proof.verdict {
       case .proved:
+        try checkVersion(toPromote: files)
         try (isForced ? StandbyRecord.forced : .promoted).write(superuser: options.superuser, to: files)
         return WALPosition.text(isForced ? proof.replayed : proof.checkpoint?.position ?? 0)
       case .refuse(let reason): throw SQLError(.unavailable, reason)
@@ -108,6 +110,13 @@ extension PostgreSQLEngine {
     }
   }
 
+  private func checkVersion(toPromote files: VolumeFileSystem) throws {
+    guard let required = try VersionRecord.required(on: files),
+      let reason = try PostgreSQLInstallation.find(version: required.major, in: options.places).release
+        .obstacle(required: required)
+    else { return }
+    throw ServerError(.notInstalled, "this machine cannot run its writer", reason)
+  }
   private func examine(_ source: StandbySource, into proof: inout PromotionProof) {
     for host in source.hosts {
       do throws(SQLError) {

@@ -128,6 +128,7 @@ extension ServerStarter {
     try files.rename(
       CopiedDirectory.folder, in: .root, to: ServedDatabase.folder, in: .root, hasFormer ? .exchange : .noReplace)
     try CollationRecord.write(collation, to: files)
+    try VersionRecord.remove(from: files)
     let reused: String = target.reusedBytes == 0 ? "" : "; \(ByteCount(target.reusedBytes)) was already stored"
     let omitted: String = target.omitted.sorted().joined(separator: ", ")
     onEvent(EventNotice(.standbyCopied, "\(subject) is complete\(reused); these entries were left out: \(omitted)"))
@@ -142,7 +143,10 @@ extension ServerStarter {
     var configuration: ServerConfiguration = configuration
     (configuration.recovery, configuration.overrides) = (.following(source), Self.followingOverrides)
     configuration.overrides["primary_slot_name"] = source.slot
-    configuration.onLaunch = { StandbyMonitor.start(self, following: source, on: $0) }
+    configuration.onLaunch = { [onLaunch = configuration.onLaunch] server in
+      onLaunch(server)
+      StandbyMonitor.start(self, following: source, on: server)
+    }
     return try launchRecovery(configuration, on: storage)
   }
   /// Starts a server that replays the source's WAL, up to any record that it is known to fail at.

@@ -104,6 +104,11 @@ package struct SourceSurvey {
     if theirs != ours {
       obstacles.append("its server (\(theirs)) differs from this machine's (\(ours)); use `borealis cutover`")
     }
+    if let required = try MinorVersion(session.texts("SHOW server_version").joined())?.floor,
+      let reason = try MinorVersion(local.texts("SHOW server_version").joined())?.obstacle(required: required)
+    {
+      obstacles.append(reason + " on this machine")
+    }
     if try StandbySource.isSelected(by: session.texts("SHOW synchronous_standby_names").joined()) {
       obstacles.append(StandbySource.synchronousProblem)
     }
@@ -141,9 +146,7 @@ package struct SourceSurvey {
       unlogged += try database.texts(tables, timeout: Self.catalogTimeout).map { "\(name).\($0)" }
     }
     let folder: String = try local.texts("SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'").joined()
-    for library in libraries.sorted() {
-      let path: String = library.hasPrefix("/") ? library : folder + "/" + library.trimmingPrefix("$libdir/")
-      guard !["", ".so", ".dylib"].contains(where: { SystemFiles.exists(path + $0) }) else { continue }
+    for library in libraries.sorted() where !PostgreSQLInstallation.hasLibrary(library, in: folder) {
       obstacles.append(
         "it uses the library \(library), which is not in \(folder); install its extension on this machine")
     }

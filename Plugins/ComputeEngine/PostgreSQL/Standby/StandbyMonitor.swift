@@ -8,7 +8,8 @@ struct StandbyMonitor {
   private static let pauseMilliseconds: UInt64 = 1000
   private static let sourceQuery: String = """
     SELECT pg_is_in_recovery(), current_setting('synchronous_standby_names'),
-      CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END
+      CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END,
+      current_setting('server_version')
     """
   private static let localQuery: String = """
     SELECT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
@@ -72,6 +73,9 @@ struct StandbyMonitor {
     guard let row = try session.rows(Self.sourceQuery).first, let position = WALPosition.parse(row[2]),
       row[0] == "f" || source.hosts.count == 1
     else { throw SQLError(.unavailable, "\(session.host) is a standby") }
+    do { if let version = MinorVersion(row[3]) { try starter.engine.noteSource(version, of: starter.cluster) } } catch {
+      throw SQLError(.unavailable, "its version could not be recorded: \(error)")
+    }
     return StandbyWatch.Source(host: session.host, position: position, synchronousNames: row[1])
   }
   private mutating func ask(_ server: PostgreSQLServer, _ log: StandbyLog) throws(SQLError) -> StandbyWatch.Local? {

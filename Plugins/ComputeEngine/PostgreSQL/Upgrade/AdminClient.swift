@@ -96,8 +96,8 @@ package final class AdminClient {
     try texts(
       """
       SELECT format('the replication slot %I would be lost; drop it with pg_drop_replication_slot', slot_name)
-      FROM pg_replication_slots
-      WHERE NOT temporary AND (slot_type = 'physical' OR wal_status = 'lost'
+      FROM pg_replication_slots s
+      WHERE NOT temporary AND (slot_type = 'physical' OR \(Self.isInvalidSlot)
         OR current_setting('server_version_num')::int < 170000)
       UNION ALL SELECT format('the prepared transaction %L must be committed or rolled back', gid) FROM pg_prepared_xacts
       UNION ALL SELECT format('the subscription %I in database %I would lose its tables and its position; drop it, '

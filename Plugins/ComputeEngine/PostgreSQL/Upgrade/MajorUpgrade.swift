@@ -51,6 +51,7 @@ struct MajorUpgrade {
         .unusableData, "the database",
         "has invalid indexes, which pg_upgrade would lose; rebuild or drop those that `borealis check` lists")
     }
+    let requirements: DataRequirements = try DataRequirements(files)
     let locale = collation == nil ? Collation.binary : Collation.linguistic
     // The upgrade runs in the writer's working directory, so that the writer's next start removes what is left there if
     // this process is killed.
@@ -62,14 +63,16 @@ struct MajorUpgrade {
         ProcessTree.killOrphans(below: mount)
         ServerFiles.removeLeftovers(notedIn: path + "/server")
       }
-      try build(on: mount, in: path, account, locale: locale)
+      try build(on: mount, in: path, account, locale: locale, requirements)
     }
     // The volume keeps the order of changes, so the exchange is durable only together with all that precedes it.
     try files.rename(Self.otherFolder, in: .root, to: ServedDatabase.folder, in: .root, .exchange)
     try files.syncAll()
   }
 
-  private func build(on mount: String, in directory: String, _ account: ServerAccount?, locale: String) throws {
+  private func build(
+    on mount: String, in directory: String, _ account: ServerAccount?, locale: String, _ requirements: DataRequirements
+  ) throws {
     let (old, new) = ("\(mount)/\(ServedDatabase.folder)", "\(mount)/\(Self.otherFolder)")
     guard !mount.contains(where: "\"$`\\\n".contains) else {
       throw ServerError(.file, mount, "pg_upgrade passes this path to a shell; move the cluster to a plainer path")
@@ -83,7 +86,7 @@ struct MajorUpgrade {
     try starter.initialize(
       at: new, password: ServerDirectories.randomPassword(), in: directory, account, places: [target.directory],
       locale: locale)
-    let work = try prepareWork(in: directory, for: [source, target], owner: account?.initializer)
+    let work = try prepareWork(in: directory, for: [source, target], requirements, owner: account?.initializer)
     var program = Program(
       path: target.program("pg_upgrade"),
       arguments: [
@@ -105,7 +108,10 @@ struct MajorUpgrade {
   }
 
   /// Creates a directory with a configuration file for each version; its path is short enough for Unix sockets.
-  private func prepareWork(in directory: String, for installations: [PostgreSQLInstallation], owner: ServiceUser?)
+  private func prepareWork(
+    in directory: String, for installations: [PostgreSQLInstallation], _ requirements: DataRequirements,
+    owner: ServiceUser?
+  )
     throws(ServerError) -> String
   {
     let work = ServerFiles.temporaryPath()
@@ -117,7 +123,7 @@ struct MajorUpgrade {
     for installation in installations {
       let settings = ServerSettings(version: installation.version, capacity: InstanceClass.localLarge.capacity)
       let user = installation.supported(among: starter.engine.parameters.current, in: starter.engine.options.places)
-      let parameters = try ServerParameter.table(settings, user: user)
+      let parameters = try requirements.raise(ServerParameter.table(settings, user: user))
         .filter { parameter in !Self.omitted.contains { parameter.name.hasPrefix($0) } }
       let lines = (parameters.map { ($0.name, $0.value) } + [("hba_file", work + "/pg_hba.conf")])
         .map { "\($0) = \(ServerFiles.quoted($1))\n" }
