@@ -767,8 +767,8 @@ let package = Package(
     .testTarget(
       name: "SQLCallTests",
       dependencies: [
-        "Borealis", "BorealisFoundation", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisSystem",
-        "BorealisTestSupport",
+        "Borealis", "BorealisFoundation", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisRouter",
+        "BorealisSystem", "BorealisTestSupport",
       ], path: "Tests/Plugins/SQLCallTests"),
     .testTarget(
       name: "SQLiteTests",

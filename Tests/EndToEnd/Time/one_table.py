@@ -49,9 +49,10 @@ def postgresql(w: Workspace) -> None:
     at = [w.binary, "at", "shop", "latest", "--database", "store", "--exec"]
     contains(w.run(*at, "no-such-program", code=127).stderr, "no-such-program")
 
-    script = 'cat; printf "[%s]" "$@"; psql -XAtc "SELECT n FROM later"; psql -c "DELETE FROM later"; exit 7'
+    script = 'cat; printf "[%s]" "$@"; psql -XAtc "SELECT n FROM later"; '
+    script += 'psql -c "DELETE FROM later" "$DATABASE_URL"; exit 7'
     arguments = ["--help", "-h", "--version", "--", "", "--mode=x y", "-abc"]
-    environment = w.environment | {"PGSERVICE": "missing"}
+    environment = w.environment | {"PGSERVICE": "missing", "DATABASE_URL": "postgresql:///missing"}
     done = subprocess.run(
         [*at, "sh", "-c", script, "sh", *arguments],
         input=b"\xff\0",
@@ -80,6 +81,9 @@ def mysql(w: Workspace) -> None:
 
 def mariadb(w: Workspace) -> None:
     recover(w, "mariadb", "mariadb-dump")
+    script = 'mariadb -Ne "SELECT @@read_only"; echo "${DATABASE_URL##*/}"'
+    done = w.run(w.binary, "at", "shop", "latest", "--database", "store", "--exec", "sh", "-c", script)
+    equal(done.stdout.split(), ["1", "store"])
 
 
 if __name__ == "__main__":

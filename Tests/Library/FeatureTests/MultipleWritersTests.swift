@@ -188,6 +188,10 @@ import Testing
       await #expect(throws: SQLError.self) { try await send(.blob([2, 1])) }
       #expect(try await cluster.writer.transaction { try late.next.resolve(in: $0) })
       #expect(try await cluster.writer.integer("SELECT count(*) FROM t") == 1)
+
+      var decimals = TransactionRecord()
+      _ = decimals.add("UPDATE t SET v = 1 WHERE ? <= ?", [.decimal("9"), .decimal("10")], isQuery: false, .changes(1))
+      #expect(try await send(decimals.request(late.next.next, commits: true)))
     }
   }
 }

@@ -39,6 +39,13 @@ import Testing
     #expect(SQLCall(Self.messages[0].body) == Self.call)
     #expect(Self.messages[1...].map { reply($0.body) } == Self.replies)
     #expect(RPCMessage([2] + lines[0].dropFirst()) == nil)
+    // A decimal is text, and its position follows the fields that release 0.6 reads.
+    let (decimal, text) = (
+      SQLCall(step: .rows, session: 2, values: [1, .decimal("1.5")]),
+      SQLCall(step: .rows, session: 2, values: [1, "1.5"])
+    )
+    #expect(decimal.encoded == text.encoded + [0, 0, 0, 0, 1, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0])
+    #expect(SQLCall(decimal.encoded) == decimal)
     let kinds: [RPCMessage.Kind] = [.notice, .request, .reply, .probe, .cancel, .working, .unknown, .taken]
     let topics: [RPCMessage.Topic] = [
       .machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql, .regionReport, .replication,

@@ -4,8 +4,15 @@ import Borealis
 struct Statement: Sendable, ExpressibleByStringInterpolation, CustomStringConvertible {
   var sql: String
   var values: [SQLValue] = []
+  /// Whether the caller passes the statement to `execute` even if it is a query.
+  var discardsRows: Bool = false
   /// Whether the result is the statement's rows instead of the number of changed rows.
-  var isQuery: Bool { sql.hasPrefix("SELECT") || sql.contains("RETURNING") }
+  var isQuery: Bool { !discardsRows && (sql.hasPrefix("SELECT") || sql.contains("RETURNING")) }
+  var discardingRows: Statement {
+    var statement: Statement = self
+    statement.discardsRows = true
+    return statement
+  }
 
   init(_ sql: String, _ values: SQLValue...) { (self.sql, self.values) = (sql, values) }
   init(stringLiteral sql: String) { self.sql = sql }

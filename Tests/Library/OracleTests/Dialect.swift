@@ -51,6 +51,41 @@ enum Dialect: Sendable {
   /// An expression for 2,000 characters.
   var longText: String { self == .sqlite ? "hex(zeroblob(1000))" : "repeat('0', 2000)" }
 
+  /// The definitions of routines that change only the session.
+  var routines: [String] {
+    switch self {
+    case .sqlite: []
+    case .postgresql:
+      [
+        "CREATE FUNCTION set_tenant(n int) RETURNS text RETURN set_config('app.tenant', n::text, false)",
+        "CREATE FUNCTION enter(n int) RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN set_tenant(n); END $$",
+        "CREATE PROCEDURE watch() LANGUAGE plpgsql AS $$ BEGIN SET ROLE pg_monitor; END $$",
+      ]
+    case .mysql, .mariadb:
+      [
+        "CREATE FUNCTION \(schema)enter(n INT) RETURNS INT DETERMINISTIC BEGIN SET @tenant = n; RETURN n; END",
+        "CREATE PROCEDURE \(schema)travel() SET time_zone = '+09:00'",
+        "CREATE PROCEDURE \(schema)seven(OUT n INT) SET n = 7",
+      ]
+    }
+  }
+  /// Calls of `routines`, each with a query whose result shows its change.
+  var routineChanges: [(change: Statement, probe: Statement)] {
+    switch self {
+    case .sqlite: []
+    case .postgresql:
+      [
+        ("SELECT enter(5)", "SELECT coalesce(current_setting('app.tenant', true), '')"),
+        ("CALL watch()", "SELECT current_user::text"),
+        ("DO 'BEGIN SET search_path = pg_catalog; END'", "SELECT current_schema::text"),
+      ]
+    case .mysql, .mariadb:
+      [
+        ("SELECT \(schema)enter(5)", "SELECT @tenant"), ("CALL \(schema)travel", "SELECT HOUR(FROM_UNIXTIME(0))"),
+        ("CALL \(schema)seven(@n)", "SELECT @n"),
+      ]
+    }
+  }
   /// Statements that change only the session, each with a query whose result shows the change.
   var sessionChanges: [(change: Statement, probe: Statement)] {
     let temporary: (Statement, Statement) = (
@@ -119,6 +154,8 @@ struct Tables: Sendable {
   var item: String { "\(dialect.schema)item_\(caller)" }
   var child: String { "\(dialect.schema)child_\(caller)" }
   var bulk: String { "\(dialect.schema)bulk_\(caller)" }
+  /// A function that adds a row to `bulk`; SQLite has none.
+  var addBulk: String { "\(dialect.schema)add_bulk_\(caller)()" }
   /// The generated keys of two callers never coincide.
   private var firstID: Int { (caller + 1) * 1_000_000 }
 
@@ -126,7 +163,15 @@ struct Tables: Sendable {
     [
       "CREATE TABLE \(item) (id \(dialect.generatedKey(after: firstID)), k BIGINT UNIQUE, v BIGINT NOT NULL)",
       "CREATE TABLE \(child) (k BIGINT, FOREIGN KEY (k) REFERENCES \(item) (k))", "CREATE TABLE \(bulk) (n INTEGER)",
-    ]
+    ] + functions
+  }
+  private var functions: [String] {
+    let (head, body) = ("CREATE FUNCTION \(addBulk) RETURNS INT", "BEGIN INSERT INTO \(bulk) VALUES (1); RETURN 1; END")
+    return switch dialect {
+    case .sqlite: []
+    case .postgresql: ["\(head) LANGUAGE plpgsql AS '\(body)'"]
+    case .mysql, .mariadb: ["\(head) DETERMINISTIC \(body)"]
+    }
   }
   /// The statements that leave only the row with the key 0.
   var reset: [String] {

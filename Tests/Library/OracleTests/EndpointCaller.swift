@@ -11,6 +11,8 @@ struct EndpointCaller: Sendable {
     var hasOutwaited: Bool = false
     /// The contents that a later call has shown before the write quorum returned.
     var earlyContents: Rows?
+    /// Whether a query has had an unknown outcome while a fault was waiting for a commit.
+    var hasHitQuery: Bool = false
   }
   /// How long a call may outlast its timeout; only a call that hangs needs that long.
   private static let patience: Double = 60
@@ -31,7 +33,11 @@ struct EndpointCaller: Sendable {
       return Observation(result: await result)
     case .killDuringCommit:
       try await inject { try await cluster.chaos.killWriterDuringNextCommit() }
-      return Observation(result: await run(call.form, on: endpoint))
+      var hasHitQuery: Bool = false
+      do throws(SQLError) { _ = try await endpoint.rows(tables.contents) } catch {
+        hasHitQuery = error.isOutcomeUnknown
+      }
+      return Observation(result: await run(call.form, on: endpoint), hasHitQuery: hasHitQuery)
     case .plannedFailover:
       async let result: Result<Rows, any Error> = run(call.form, on: endpoint)
       try await inject { try await cluster.failover() }
@@ -81,10 +87,11 @@ struct EndpointCaller: Sendable {
     switch form {
     case .single(let statement):
       if statement.isQuery { return try await endpoint.rows(statement.sql, parameters: statement.values).map(\.values) }
-      return statement.result(changing: try await endpoint.execute(statement.sql, parameters: statement.values))
+      return [[try await endpoint.execute(statement.sql, parameters: statement.values).sqlValue]]
     case .script(let statements):
-      try await endpoint.execute(statements.map(tables.dialect.withLiterals).joined(separator: "; "))
-      return []
+      return [
+        [try await endpoint.execute(statements.map(tables.dialect.withLiterals).joined(separator: "; ")).sqlValue]
+      ]
     case .stream(let statement, let taking):
       var rows: Rows = []
       for try await row in endpoint.query(statement.sql, parameters: statement.values).prefix(taking) {
@@ -107,7 +114,7 @@ struct EndpointCaller: Sendable {
         rows +=
           statement.isQuery
           ? try session.query(statement.sql, parameters: statement.values).map(\.values)
-          : statement.result(changing: try session.execute(statement.sql, parameters: statement.values))
+          : [[try session.execute(statement.sql, parameters: statement.values).sqlValue]]
       }
       if ending == .abort { throw Call.OwnError() }
       guard ending == .deadlockOnce, !hasDeadlocked.isOn else { return rows }

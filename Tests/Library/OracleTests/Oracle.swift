@@ -11,7 +11,7 @@ struct Oracle {
 
   private let caller: EndpointCaller
   private var plain: PlainConnection
-  /// Whether another task may hold SQLite's write lock.
+  /// Whether another task may commit, or hold SQLite's write lock.
   private let hasCompetitors: Bool
   /// The connection that reads what the tested cluster has stored.
   private var observer: (any SQLConnection)?
@@ -44,6 +44,7 @@ struct Oracle {
     let isUnknown: Bool = (failure as? SQLError)?.isOutcomeUnknown == true
     let stored: Rows = try await contents(onNewConnection: isUnknown)
     try require(!seen.hasOutwaited, "neither a timeout nor a cancellation has ended the wait for the write quorum")
+    try require(!seen.hasHitQuery || hasCompetitors, "the fault for the next commit has hit a query")
     try require(seen.earlyContents ?? stored == stored, "a later call has shown rows that were not final")
     if let failure, !isUnknown, !(failure is Call.OwnError) {
       try require(stored == before, "the call has changed rows, but its error denies that: \(failure)")

@@ -66,6 +66,7 @@ private struct Campaign {
   private func run(_ programs: UInt64) async throws {
     if dialect.isMySQL { try await execute(["CREATE DATABASE \(dialect.schema.dropLast())"]) }
     try await execute((0..<Self.callersMax).flatMap { Tables(dialect: dialect, caller: $0).creation })
+    try await execute(dialect.routines)
     let first: UInt64 = environment("BOREALIS_ORACLE_SEED", default: 0)
     var verdicts: [Oracle.Verdict] = []
     for seed in first..<first + environment("BOREALIS_ORACLE_PROGRAMS", default: programs) {
@@ -102,7 +103,7 @@ private struct Campaign {
     for index in 0..<Self.scenariosPerCaller {
       let scenario: Scenario =
         switch (caller.tables.caller, index, seed % 8) {
-        case (0, 4, 2), (0, 4, 5): generator.failover()
+        case (0, 4, 2), (0, 4, 5): generator.failover(isDuringCommit: seed % 16 == 2)
         case (0, 2, 4): generator.lostQuorum()
         default: generator.next()
         }

@@ -51,10 +51,19 @@ struct PlainConnection {
     case .script(let statements):
       // PostgreSQL runs a script without transaction statements as one transaction.
       let isAtomic: Bool = dialect == .postgresql && statements[0].sql != "BEGIN"
-      return (isAtomic ? ["BEGIN"] + statements + ["COMMIT"] : statements).map { ($0, false) }
+      let steps: [(Statement, Bool)] = statements.indices.map { (statements[$0], $0 == statements.count - 1) }
+      return isAtomic ? [("BEGIN", false)] + steps + [("COMMIT", false)] : steps
     case .transaction(let kind, let statements, let ending):
       let end: Statement = ending == .abort ? "ROLLBACK" : "COMMIT"
-      return dialect.begin(kind).map { ($0, false) } + statements.map { ($0, true) } + [(end, false)]
+      var steps: [(Statement, Bool)] = dialect.begin(kind).map { ($0, false) }
+      for statement in statements {
+        // What follows the closure's own end of the transaction belongs to another one.
+        if ["COMMIT", "ROLLBACK"].contains(steps[steps.count - 1].0.sql), statement.sql != "BEGIN" {
+          steps.append(("BEGIN", false))
+        }
+        steps.append((statement, true))
+      }
+      return steps + [(end, false)]
     }
   }
   private func run(_ statement: Statement) async throws(SQLError) -> Rows {
@@ -64,18 +73,13 @@ struct PlainConnection {
     while true {
       do throws(SQLError) {
         if statement.isQuery { return try await connection.rows(sql).map(\.values) }
-        return statement.result(changing: try await connection.execute(sql))
+        if statement.sql.contains("RETURNING") { return [[try await connection.rows(sql).count.sqlValue]] }
+        let count: Int = try await connection.execute(sql)
+        return [[.integer(["INSERT", "UPDATE", "DELETE"].contains(where: sql.hasPrefix) ? Int64(count) : 0)]]
       } catch {
         // With SQLite, the callers share one write lock.
         guard dialect == .sqlite, error.code == .busy else { throw error }
       }
     }
-  }
-}
-
-extension Statement {
-  /// The result of a statement that is no query; the number of changed rows is defined only for some statements.
-  func result(changing count: Int) -> Rows {
-    ["INSERT", "UPDATE", "DELETE"].contains(where: sql.hasPrefix) ? [[.integer(Int64(count))]] : []
   }
 }

@@ -12,7 +12,7 @@ struct ScenarioGenerator {
 
   /// Returns a scenario that leaves the cluster alone.
   mutating func next() -> Scenario {
-    switch number(0...15) {
+    switch number(0...19) {
     case 0: Scenario(name: "statement", calls: [Call(.single(chance(3) ? failing() : write()))])
     case 1, 2: Scenario(name: "values", calls: (0..<3).map { _ in Call(.single(expression())) })
     case 3: Scenario(name: "script", calls: [Call(script())])
@@ -23,10 +23,14 @@ struct ScenarioGenerator {
     case 7:
       Scenario(name: "own commit", calls: [Call(transactionWithOwnCommit(), .plainResultOrRefusal)])
     case 8: Scenario(name: "stream", calls: [Call(stream())])
-    case 9: sessionChange()
+    case 9: sessionChange(of: dialect.sessionChanges)
     case 10: chance(2) ? foreignKeys() : sessionWithinCall()
     case 11: lastInsert()
     case 12: interruptedTransaction()
+    case 14: rowCounts()
+    case 15: Scenario(name: "own end", calls: [Call(transactionWithOwnEnd(), .plainResultOrRefusal)])
+    case 16: decimals()
+    case 17 where dialect != .sqlite: chance(2) ? sessionChange(of: dialect.routineChanges) : functionInStream()
     case 13 where chance(3):
       Scenario(name: "NUL", calls: [Call(.single("UPDATE \(tables.item) SET v = v + 1\0 WHERE k = -5"), .refusal)])
     default:
@@ -36,8 +40,9 @@ struct ScenarioGenerator {
     }
   }
   /// Returns a scenario during which the writer is replaced.
-  mutating func failover() -> Scenario {
-    let fault: Call.Fault = pick([.kill(after: moment()), .killDuringCommit, .killDuringCommit, .plannedFailover])
+  mutating func failover(isDuringCommit: Bool) -> Scenario {
+    let fault: Call.Fault =
+      isDuringCommit ? .killDuringCommit : pick([.kill(after: moment()), .killDuringCommit, .plannedFailover])
     return Scenario(name: "failover", calls: [Call(writingForm(), fault: fault)])
   }
   /// Returns a scenario whose commit has no write quorum.
@@ -69,18 +74,59 @@ struct ScenarioGenerator {
     let statements: [Statement] = [increment(), "COMMIT", "BEGIN", chance(4) ? failing() : write()]
     return .transaction(.write, statements, pick([.commit, .abort, .deadlockOnce, .deadlockOnce]))
   }
-  /// The rows of the large streams exceed the buffers between the server and the caller.
-  private mutating func stream() -> Call.Form {
+  private mutating func transactionWithOwnEnd() -> Call.Form {
+    let statements: [Statement] = [increment(), chance(3) ? "COMMIT" : "ROLLBACK", insert(), write()]
+    return .transaction(.write, statements, pick([.abort, .abort, .commit, .deadlockOnce]))
+  }
+  /// The count of a statement that changes no rows must not be that of an earlier one.
+  private mutating func rowCounts() -> Scenario {
+    let index: String = "counted_\(tables.caller)"
+    let drop: Statement = "DROP INDEX \(index)"
+    var forms: [Call.Form] = [
+      .single(insert()), .single(read().discardingRows), .script([insert(), read().discardingRows]),
+      .transaction(.write, [insert(), read().discardingRows], .commit),
+    ]
+    // MySQL commits DDL at once, so a failover could leave the index in only one cluster.
+    if !dialect.isMySQL {
+      forms.append(.transaction(.write, [insert(), "CREATE INDEX \(index) ON \(tables.child) (k)", drop], .commit))
+    }
+    if dialect.hasReturning {
+      forms.append(.single(Statement("INSERT INTO \(tables.bulk) VALUES ($1), ($2) RETURNING n", 1, 2).discardingRows))
+    }
+    return Scenario(name: "row counts", calls: forms.map { Call($0) })
+  }
+  private mutating func decimals() -> Scenario {
+    var calls: [Call] = [
+      Statement("SELECT CASE WHEN $1 <= $2 THEN 1 ELSE 0 END", decimal(), decimal()),
+      Statement("SELECT count(*) FROM \(tables.item) HAVING sum(v) + 50 > $1", decimal()),
+      Statement("SELECT CASE WHEN (max(k) + 7) / $1 > 0 THEN 1 ELSE 0 END FROM \(tables.item)", decimal()),
+      Statement("UPDATE \(tables.item) SET v = v + 1 WHERE $1 <= $2", decimal(), decimal()),
+    ].map { Call(.single($0)) }
+    if dialect == .postgresql {
+      let comparison = Statement("SELECT '{\"n\": 9}'::jsonb ->> 'n' > $1", chance(2) ? integer() : decimal())
+      calls.append(Call(.single(comparison), .plainResultOrRefusal))
+      calls.append(Call(.single(Statement("SELECT '[4, 5]'::jsonb ->> $1", .integer(number(0...2))))))
+    }
+    return Scenario(name: "decimals", calls: calls)
+  }
+  private func functionInStream() -> Scenario {
+    let form: Call.Form = .stream("SELECT \(tables.addBulk), \(dialect.longText) \(source)", taking: 1)
+    return Scenario(name: "function in a stream", calls: [Call(form)])
+  }
+  /// So many rows that a stream of long ones exceeds the buffers between the server and the caller.
+  private var source: String {
     let ten: String = "(SELECT 0 AS n" + (1...9).map { " UNION ALL SELECT \($0)" }.joined() + ")"
-    let source: String = "FROM \(ten) a, \(ten) b, \(ten) c, \(ten) d WHERE d.n < 4"
+    return "FROM \(ten) a, \(ten) b, \(ten) c, \(ten) d WHERE d.n < 4"
+  }
+  private mutating func stream() -> Call.Form {
     let taking: Int = Int(number(1...3))
     guard dialect.hasReturning, !chance(3) else {
       return .stream(chance(2) ? read() : "SELECT \(dialect.longText) \(source)", taking: taking)
     }
     return .stream("INSERT INTO \(tables.bulk) SELECT a.n \(source) RETURNING \(dialect.longText)", taking: taking)
   }
-  private mutating func sessionChange() -> Scenario {
-    let (change, probe) = pick(dialect.sessionChanges)
+  private mutating func sessionChange(of changes: [(change: Statement, probe: Statement)]) -> Scenario {
+    let (change, probe) = pick(changes)
     let calls: [Call] = [Call(.single(change), .plainResultOrRefusal), Call(.single(probe), endsSession: true)]
     return Scenario(name: "session state", calls: calls)
   }
@@ -157,6 +203,9 @@ struct ScenarioGenerator {
   /// These numbers have another order as text.
   private mutating func integer() -> SQLValue { .integer(pick([-30, -4, 0, 9, 10, 25, 100, 5_000_000_000])) }
   private mutating func real() -> SQLValue { .real(pick([-10.5, -2.25, 0.5, 9.75, 10.5, 100.125])) }
+  private mutating func decimal() -> SQLValue {
+    .decimal(pick(["-10.5", "-2", "0.00001", "9.75", "25", "100", "3.3333333333333333333333"]))
+  }
   private mutating func text() -> SQLValue { .text(pick(["", "100", "it's", "a\\b", "$1; --", "größer"])) }
   /// A delay of about the time that a call takes.
   private mutating func moment() -> Duration { .microseconds(1 << number(6...14)) }

@@ -10,6 +10,7 @@ extension CallChecks {
       aClosureThatHasCommittedIsNotRepeated, aProcedureReportsWhatItMayHaveCommitted, anAbandonedStreamKeepsItsWrites,
       aCancelledTransactionStops, aCancelledCallLeavesAnOpenTransactionOpen, aTimeoutEndsTheWaitForALock,
       aScriptThatIsInterruptedBetweenStatementsIsSettled, aTimeoutEndsTheWaitForAQuorum,
+      aClosureCannotWriteOutsideATransaction, aRoutineMayUseItsSession,
     ]
   }
 
@@ -82,6 +83,37 @@ extension CallChecks {
     for sql in ["COMMIT", "SELECT 1; COMMIT; BEGIN"] { #expect(try await attempts(after: sql) == 1, "\(sql)") }
     #expect(try await attempts(after: "SELECT '; COMMIT'; SAVEPOINT a; ROLLBACK TO a") == 3)
     #expect(try await attempts(after: "CREATE TABLE implicit (a INT)") == (isMySQL ? 1 : 3))
+  }
+
+  private func aClosureCannotWriteOutsideATransaction() async throws {
+    let insert: String = "INSERT INTO t VALUES (1)"
+    for texts in [["ROLLBACK", insert], ["rollback", insert], ["COMMIT", insert], ["ROLLBACK; \(insert)"]] {
+      _ = try await failure {
+        try await db.transaction { (session: any SQLSession) throws -> Void in
+          for sql in texts { try session.execute(sql) }
+          throw SQLError(.engine, "the closure has failed")
+        }
+      }
+      #expect(try await ids().isEmpty, "\(texts)")
+    }
+  }
+
+  /// Only what a routine leaves for later calls is an error.
+  private func aRoutineMayUseItsSession() async throws {
+    guard kind != .sqlite else { return }
+    let (working, locking): (String, String) =
+      isMySQL
+      ? ("BEGIN SET @s = 'DO 1'; PREPARE s FROM @s; EXECUTE s; END", "DO GET_LOCK('a', 0)")
+      : (
+        "LANGUAGE plpgsql AS 'BEGIN SET LOCAL ROLE pg_monitor; SET work_mem = 999; END'",
+        "LANGUAGE sql AS 'SELECT pg_advisory_lock(1)'"
+      )
+    try await db.execute("CREATE PROCEDURE working() \(working)")
+    try await db.execute("CREATE PROCEDURE locking() \(locking)")
+    try await db.execute("CALL working()")
+    let error = try await failure { try await db.execute("CALL locking()") }
+    #expect(error.code == .invalidArgument && error.message.contains("locks") && !error.isRetryable, "\(error)")
+    _ = try await db.transaction { try $0.execute("CALL locking()") }
   }
 
   private func aProcedureReportsWhatItMayHaveCommitted() async throws {

@@ -7,7 +7,9 @@ extension CallChecks {
   var valueChecks: [@Sendable () async throws -> Void] {
     [
       numbersAreComparedAsNumbers, numbersAdaptToTheirContext, typesFollowTheSchema, listsAreBound,
-      aZeroByteIsAnError, datesAreStoredAndCompared, nestedValuesAreDecoded,
+      aZeroByteIsAnError, datesAreStoredAndCompared, nestedValuesAreDecoded, decimalsAreExact,
+      numbersAreNotOrderedAsText,
+      datesAreReadInTheOrderOfTheDatabase,
     ]
   }
   private func values(_ text: SQLText) async throws -> [SQLValue] {
@@ -42,12 +44,63 @@ extension CallChecks {
         + session.rows(literal: "SELECT i FROM kinds WHERE s IN (\(list: many)) AND \(9) < \(10)")
     }
     #expect(rows.map(\.values) == [[3], [3]])
-    #expect(try await values("SELECT j ->> \(1) FROM kinds WHERE b") == ["2"])
+    #expect(try await values("SELECT j ->> \("1"), '[4, 5]'::jsonb ->> \(1) FROM kinds WHERE b") == ["2", "5"])
     #expect(
       try await values("SELECT repeat('a', \(2)), substring('abc' FROM \(2)), 'v' || \(1.0)") == ["aa", "bc", "v1.0"])
     #expect(try await values("SELECT CASE WHEN false THEN \(5) ELSE \("007") END") == ["007"])
     #expect(try await failure { try await db.execute(literal: "INSERT INTO t VALUES (\(2.5))") }.code == .statement)
     #expect(try await failure { try await db.execute("INSERT INTO t VALUES ($1)", 1, 2) }.code == .statement)
+  }
+
+  private func decimalsAreExact() async throws {
+    let texts: [String] = ["-19.99", "20", "0.00001", "12345678901234567890.123456789"]
+    let numbers: [Decimal] = texts.compactMap { Decimal(string: $0) }
+    try await db.execute("CREATE TABLE prices (id INT, s TEXT, n DECIMAL(38, 10))")
+    for (id, number) in numbers.enumerated() {
+      try await db.execute(literal: "INSERT INTO prices VALUES (\(id), \(number), \(number))")
+      #expect(try await values("SELECT id FROM prices WHERE n = \(number)") == [id.sqlValue])
+    }
+    #expect(try await values("SELECT s FROM prices ORDER BY id") == texts.map(\.sqlValue))
+    let third: Decimal = Decimal(1) / 3
+    #expect(try await values("SELECT \(Decimal(100)) <= \(Decimal(25)), 1 + 0 > \(third)") == [0, 1])
+    #expect(try await values("SELECT count(*) FROM prices HAVING sum(n) > \(numbers[0])") == [4])
+    let injection: SQLValue = .decimal("1 OR 1 = 1")
+    #expect(try await failure { _ = try await db.rows("SELECT $1", injection) }.code == .invalidArgument)
+    guard kind == .sqlite else {
+      let half: [SQLValue] = try await values("SELECT id / \(Decimal(2)) FROM prices WHERE id = \(Decimal(1))")
+      return #expect(half.map { Double(sqlValue: $0) } == [0.5])
+    }
+    try await db.execute("INSERT INTO prices (id, s) VALUES (4, ?), (5, :named)", third, third)
+    #expect(try await values("SELECT id FROM prices WHERE s IN (\(list: [third]))") == [4, 5])
+    #expect(try await failure { _ = try await values("SELECT coalesce(\(third), 0)") }.code == .mismatch)
+  }
+
+  private func numbersAreNotOrderedAsText() async throws {
+    guard kind == .postgreSQL else { return }
+    let source: String = #"FROM (SELECT '{"n": 9}'::jsonb ->> 'n' AS n) AS s"#
+    let refused: [(String, SQLValue)] = [
+      ("n > $1", 10), ("n BETWEEN '0' AND $1", 10), ("(n, 1) > ($1, 1)", 10), ("greatest(n, $1) = n", 10),
+      ("n::char(2) > $1", 10), ("n = $1", 9.0),
+    ]
+    for (test, number) in refused {
+      #expect(try await failure { _ = try await db.rows("SELECT \(test) \(source)", number) }.code == .mismatch)
+    }
+    let rows: [SQLRow] = try await db.transaction { (session: any SQLSession) throws -> [SQLRow] in
+      #expect(throws: SQLError.self) { try session.rows("SELECT n > $1 \(source)", 10) }
+      return try session.rows("SELECT n = $1, n::numeric > $2 \(source)", 9, 10)
+    }
+    #expect(rows.map(\.values) == [[1, 0]])
+  }
+
+  private func datesAreReadInTheOrderOfTheDatabase() async throws {
+    guard kind == .postgreSQL else { return }
+    for style in ["ISO, DMY", "German"] {
+      try await db.execute("ALTER DATABASE postgres SET DateStyle = '\(style)'")
+      // Another setup needs a new connection, whose second call follows a reset.
+      let endpoint: ClusterEndpoint = db.with(setup: ["SELECT '\(style)'"])
+      for _ in 0..<2 { #expect(try await endpoint.rows("SELECT '03/04/2027'::date")[0][0] == "2027-04-03") }
+    }
+    try await db.execute("ALTER DATABASE postgres RESET DateStyle")
   }
 
   private func typesFollowTheSchema() async throws {
@@ -112,7 +165,8 @@ extension CallChecks {
     let date = Date(timeIntervalSince1970: 1_700_000_000.25)
     let encoded = String(decoding: try JSONEncoder().encode([Event(at: date)]), as: UTF8.self)
     struct Log: Decodable { var events: [Event] }
-    #expect(try await db.rows(as: Log.self, literal: "SELECT \(encoded) AS events")[0].events == [Event(at: date)])
+    let number = try await failure { _ = try await db.rows(as: Log.self, literal: "SELECT \(encoded) AS events") }
+    #expect(number.code == .mismatch)
     guard kind == .postgreSQL else { return }
     let sql = #"""
       SELECT json_build_object('at', d) AS event, ARRAY[[1, NULL], [-3, 4]] AS numbers,

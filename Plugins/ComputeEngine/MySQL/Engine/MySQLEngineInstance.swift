@@ -111,7 +111,9 @@
           cutter throws(SQLError) in
           let session = try MySQLSession(server.target(asMaster: true), cutter: cutter)
           identifier.withLock { $0 = session.identifier }
-          session.initialization = "SET autocommit = 1; " + mode
+          // The SQL shell returns to the mode of the login, which `init_connect` can have set.
+          session.initialization =
+            MySQLSession.encodingSetup + ", autocommit = 1, @borealis_login_mode = @@sql_mode; " + mode
           try session.execute(session.initialization)
           do throws(SQLError) { try session.execute("USE `\(name)`") } catch {
             guard error.has(ServerFailure.unknownDatabase) else { throw error }
