@@ -323,6 +323,25 @@ def lost_regions(service: Service) -> None:
     service.login("shop", "ReaderEndpoint").sees(ROWS, "3")
 
 
+def lone_primary(service: Service) -> None:
+    """A primary that restarts while its secondary does not respond waits, until a failover to itself."""
+    shop, away = global_cluster(service, instances=1)
+    request = {**WORLD, "TargetDbClusterIdentifier": service.cluster("shop")["DBClusterArn"], "AllowDataLoss": True}
+    refused("InvalidDBClusterStateFault", service.rds.failover_global_cluster, **request)
+    secondary = process_of(directory_of(service, "away", away))
+    os.kill(secondary, signal.SIGSTOP)
+    try:
+        os.kill(process_of(directory_of(service, "shop")), signal.SIGKILL)
+        wait_until("clients learn of the wait", lambda: "FailoverGlobalCluster" in shop.attempt(ROWS).stderr)
+        wait_until("the primary counts as started", lambda: service.cluster("shop")["Status"] == "available")
+        service.rds.failover_global_cluster(**request)
+        service.wait("shop")
+        insert(shop)
+    finally:
+        os.kill(secondary, signal.SIGCONT)
+    service.login("away", rds=away).sees(ROWS, "2")
+
+
 def lost_mysql(service: Service) -> None:
     """The master user of MySQL keeps its password when the directories of all clusters are lost."""
     shop = service.create("shop", MYSQL)
@@ -391,6 +410,7 @@ if __name__ == "__main__":
         lost_disk,
         lost_files,
         lost_regions,
+        lone_primary,
         lost_mysql,
         lost_with_s3,
         in_ceph,

@@ -27,7 +27,9 @@ from support.system import run
 from support.waiting import wait_until
 
 WORLD = {"GlobalClusterIdentifier": "world"}
-SECONDARY = {"MasterUsername": None, "MasterUserPassword": None, "DatabaseName": None, **WORLD}
+# The ledgers keep their endpoints through switchovers.
+FORWARDING = {"EnableGlobalWriteForwarding": True}
+SECONDARY = {"MasterUsername": None, "MasterUserPassword": None, "DatabaseName": None, **WORLD, **FORWARDING}
 CHECKSUM = "SELECT count(*), sum(hashtext(filler)::bigint) FROM bulk"
 
 
@@ -150,7 +152,7 @@ def postgresql(sites: tuple[Site, Site]) -> None:
         site.rds.create_db_cluster_parameter_group(**group, **new)
         value = {"ParameterName": "work_mem", "ParameterValue": str(7168 + 1024 * site.site)}
         site.rds.modify_db_cluster_parameter_group(**group, Parameters=[value | {"ApplyMethod": "immediate"}])
-    first = west.create("orders", instances=2, StorageEncrypted=True, **group)
+    first = west.create("orders", instances=2, StorageEncrypted=True, **group, **FORWARDING)
     checksum = load(first)
     west.rds.create_global_cluster(**WORLD, SourceDBClusterIdentifier=west.arn)
     with ledgers(first) as running:
@@ -204,7 +206,7 @@ def mysql(sites: tuple[Site, Site]) -> None:
     """The primary's service is rebuilt from its backup, and later lost for good."""
     west, north = sites
     west.rds.create_global_cluster(**WORLD, Engine=MYSQL)
-    with ledgers(west.create("orders", MYSQL, **WORLD)):
+    with ledgers(west.create("orders", MYSQL, **WORLD, **FORWARDING)):
         north.create("orders", MYSQL, **SECONDARY)
         north.await_members(west, north)
     with ledgers(lose_service(west, north)) as running:
@@ -265,6 +267,38 @@ def partition(sites: tuple[Site, Site]) -> None:
     expect(any("diverged-" in event["Message"] for event in events), f"no event names the snapshot: {events}")
 
 
+def lone_primary(sites: tuple[Site, Site]) -> None:
+    """Without its secondary, a primary survives the loss of its instance, but waits after its service was down."""
+    west, north = sites
+    west.rds.create_global_cluster(**WORLD, Engine=POSTGRESQL)
+    login, insert = west.create("orders", **WORLD), "INSERT INTO t VALUES (1)"
+    login.sql("CREATE TABLE t (n int)")
+    north.create("orders", **SECONDARY)
+    west.await_members(west, north)
+    for machine in north.machines.values():
+        machine.lose()
+    lost = west.machines[west.hosts()[0]]
+    lost.lose()
+    wait_until("another machine runs the writer", lambda: not login.attempt(insert).returncode, 1)
+    lost.boot()
+    settle(west)
+
+    for machine in west.machines.values():
+        machine.lose()
+    for machine in west.machines.values():
+        machine.boot()
+    west.leader()
+    west.route()
+    wait_until("clients learn of the wait", lambda: "FailoverGlobalCluster" in login.attempt(insert).stderr, 1)
+    west.wait_for_copies()
+    placed = west.hosts()
+    time.sleep(150)  # A start that fails is given up after two minutes.
+    equal((west.cluster("orders")["Status"], west.hosts()), ("available", placed))
+    west.rds.failover_global_cluster(**WORLD, TargetDbClusterIdentifier=west.arn, AllowDataLoss=True)
+    west.wait("orders")
+    login.sql(insert)
+
+
 if __name__ == "__main__":
     isolate()
-    run_scenarios(postgresql, mysql, partition, setup=two_services)
+    run_scenarios(postgresql, mysql, partition, lone_primary, setup=two_services)

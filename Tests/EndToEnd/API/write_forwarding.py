@@ -4,7 +4,7 @@
 import signal
 import subprocess
 
-from support.checks import equal, expect
+from support.checks import equal
 from support.login import POSTGRESQL, Login
 from support.machines import CLIENT, Fleet, isolate
 from support.scenarios import run_scenarios
@@ -14,6 +14,7 @@ from support.waiting import TIMEOUT, wait_until
 WORLD = {"GlobalClusterIdentifier": "world"}
 SECONDARY = {"MasterUsername": None, "MasterUserPassword": None, "DatabaseName": None, **WORLD}
 INSERT, ROWS = "INSERT INTO t VALUES (1)", "SELECT count(*) FROM t"
+READ_ONLY = "read-only transaction"
 
 
 def open_session(login: Login) -> subprocess.Popen[str]:
@@ -47,18 +48,21 @@ def forward(service: Service) -> None:
         clients[name].modify_db_cluster(DBClusterIdentifier=name, **settings)
 
     service.rds.create_global_cluster(Engine=POSTGRESQL, **WORLD)
-    home = service.create("home", EnableGlobalWriteForwarding=False, **WORLD)
+    home = service.create("home", **WORLD)
     home.sql("CREATE TABLE t (n int)")
     away = service.create("away", rds=clients["away"], **SECONDARY)
+    await_status(home=None, away="disabled")
+    away.sees(ROWS, "0")
+    away.denied(INSERT, READ_ONLY)
+    modify("away", EnableGlobalWriteForwarding=True)
     await_status(home=None, away="enabled")
-    expect("GlobalWriteForwardingRequested" not in service.cluster("away", clients["away"]), "a request is reported")
     away.sql(INSERT)
 
     with open_session(away) as session:
         modify("away", EnableGlobalWriteForwarding=False)
         modify("away", BackupRetentionPeriod=2)
         await_status(home=None, away="disabled")
-        away.denied(INSERT, "write forwarding is disabled")
+        away.denied(INSERT, READ_ONLY)
         session.communicate(INSERT + ";\n", TIMEOUT)
     equal(home.sql(ROWS), "1")
     service.login("away", "ReaderEndpoint", clients["away"]).sees(ROWS, "1")
@@ -68,13 +72,15 @@ def forward(service: Service) -> None:
     service.rds.switchover_global_cluster(TargetDbClusterIdentifier=target, **WORLD)
     await_status(home="disabled", away=None)
     away.sql(INSERT)
-    home.denied(INSERT, "write forwarding is disabled")
+    home.sees(ROWS, "2")
+    home.denied(INSERT, READ_ONLY)
     if not isinstance(service, Fleet):
         service.stop(signal.SIGTERM)
         wait_until("it has stopped", lambda: all(map(service.stop_cluster, service.directory.glob("clusters/home*"))))
         service.start()
         await_status(home="disabled", away=None)
-        home.denied(INSERT, "write forwarding is disabled")
+        home.sees(ROWS, "2")
+        home.denied(INSERT, READ_ONLY)
     modify("home", EnableGlobalWriteForwarding=True)
     await_status(home="enabled", away=None)
     home.sql(INSERT)

@@ -507,6 +507,15 @@ def lose_primary_region(d: CommandLine, number: int) -> None:
     d.start(old)
 
 
+@operation("regions", weight=6, when=lambda d: d.layout == "regions" and d.lost)
+def restart_lone_primary(d: CommandLine, number: int) -> None:
+    """Restarts the primary while its secondary is down, and ends its wait."""
+    primary = d.places[0]
+    d.stop(primary)
+    d.start(primary)
+    d.ask(primary, "global failover", primary.name, "--allow-data-loss")
+
+
 @operation("regions", weight=2, when=has_secondary)
 def replace_secondary_region(d: CommandLine, number: int) -> None:
     """Detaches the secondary, or loses its directory, and adds a new one."""

@@ -44,6 +44,25 @@ import Testing
     try machines.startControl()
   }
 
+  @Test func aPrimaryThatWasDownAsAWholeWaitsUntilAnyHostIsTold() async throws {
+    try await TestMachines.with { machines in
+      let before = try await start("eu", on: machines)
+      try await before[1].cluster.makeTable()
+      var options = RegionHost.Options("us", listening: "127.0.0.1:0")
+      options.following = ["\(try #require(before[0].region?.rpc.transport.address))"]
+      await (try RegionHost.start(ClusterConfiguration("orders") { Reader() }, options)).stop()
+      for host in before { await host.cluster.stop() }
+
+      let eu = try await start("eu", on: machines)
+      let other = try #require(eu[1].region)
+      try await eventually("the other host knows of the wait") { other.reasonForWaiting != nil }
+      #expect(!eu[0].isWriting && eu[0].state.withLock { $0.report.state.duty } == .changes)
+      try await other.failover(to: "eu", allowingLoss: true)
+      try await eu[1].cluster.insert(1)
+      #expect(other.status.generation == 1)
+    }
+  }
+
   @Test func hostFailoversAndASwitchoverLoseNothing() async throws {
     try await TestMachines.with { first in
       try await TestMachines.with { second in

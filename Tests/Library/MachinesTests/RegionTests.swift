@@ -258,22 +258,43 @@ import Testing
       await database.stop()
       let clusters = configuration.regionalClusters.map(\.cluster)
       var options = RegionHost.Options("eu", listening: "127.0.0.1:0")
+      options.waitsForSecondary = false
       let warning = try await RegionHost.start(clusters[0], options)
       try await warning.cluster.insert(1)
-      try await eventually("the status warns") { warning.status.regions[0].trouble?.contains("no secondary") == true }
+      try await eventually("the status warns") { warning.status.regions[0].trouble?.contains("not reached us") == true }
       try await eventually { warning.cluster.recentEvents.contains { $0.name == "primaryUnconfirmed" } }
       #expect(!warning.cluster.recentEvents.contains { "\($0)".contains("another writer has opened") })
       await warning.stop()
 
-      options.waitsForSecondary = true
-      let waiting = try await RegionHost.start(clusters[0], options)
-      #expect(waiting.cluster.writer.members.isEmpty)
+      let waiting = try await RegionHost.start(clusters[0], .init("eu", listening: "127.0.0.1:0"))
+      #expect(waiting.cluster.writer.members.isEmpty && waiting.status.regions[0].state == .waiting)
       var following = RegionHost.Options("us", listening: "127.0.0.1:0")
       following.following = [waiting.report.address]
       let secondary = try await RegionHost.start(clusters[1], following)
       try await waiting.cluster.insert(2)
       try await eventually("the warning ends") { waiting.status.regions[0].trouble == nil }
       for region in [waiting, secondary] { await region.stop() }
+    }
+  }
+
+  @Test func aDatabaseWhosePrimaryHasOlderDataStartsWithoutAWriter() async throws {
+    try await withRegions { database, configuration in
+      try await expect([], in: "us", of: database)
+      try await database.lose("eu")
+      let folder: String = configuration.regionalClusters[0].cluster.storage.place.name
+      try FileManager.default.copyItem(atPath: folder, toPath: folder + ".old")
+      try await database.restore("eu")
+      try await database.region("eu").insert(1)
+      try await expect([1], in: "us", of: database)
+      await database.stop()
+      try FileManager.default.removeItem(atPath: folder)
+      try FileManager.default.moveItem(atPath: folder + ".old", toPath: folder)
+
+      let again = try await GlobalDatabase.start(configuration)
+      #expect(try again.status().regions[0].trouble?.contains("us has commits") == true)
+      #expect(try await again.failover(allowingLoss: true).to == "us")
+      try await expect([1], in: "eu", of: again)
+      await again.stop()
     }
   }
 

@@ -45,6 +45,10 @@ import Testing
     #expect(catalogs["north"]?.member(id: "west")?.pendingPassword == nil)
   }
 
+  @Test func newMembersForwardNoWrites() {
+    for region in Self.regions { #expect(catalogs[region]?.clusters[0].forwardsWrites == false) }
+  }
+
   /// Each number encodes a different sequence of four copies between the two failovers and the final exchange.
   @Test func concurrentFailoversEndWithTheLatestTermInAnyOrder() {
     for order in 0..<6561 {
