@@ -202,6 +202,8 @@ def check_common(db: Database, service: Service) -> None:
 
 def postgresql(service: Service) -> None:
     db = Database(service, POSTGRESQL)
+    db.login.sql(f"ALTER ROLE {USER} SET DateStyle = German")
+    db.returns("select '03/04/2027'::date", "2027-04-03")
     db.returns("select ssl from pg_stat_ssl where pid = pg_backend_pid()", True)
     db.returns(
         "select 1::int2, 1.5::float4, false, '\\x00ff'::bytea, 7::oid, null", 1, 1.5, False, b"\0\xff", "7", None

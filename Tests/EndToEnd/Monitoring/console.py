@@ -234,6 +234,8 @@ def service(binary: str) -> None:
             browser.visit(page)
         browser.visit("Query")
         query(browser, "SELECT current_user || sum(n) FROM t", "master6")
+        running.login("shop").sql("ALTER ROLE master SET DateStyle = 'ISO, DMY'")
+        query(browser, "SELECT '03/04/2027'::date", "2027-04-03")
         wait_until("it is restorable", lambda: running.wait("shop")["LatestRestorableTime"].timestamp() > written + 2)
         browser.visit("Backups")
         query(browser, "SELECT 200 + sum(n) FROM t", "206")

@@ -12,7 +12,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// The directory in which each cluster has a subdirectory for its secrets and its instances.
   public let directory: String
   /// The options of the engine.
-  public let options: PostgreSQLOptions
+  public private(set) var options: PostgreSQLOptions
   package let mounter: any FileSystemMounter
   package let directories: ServerDirectories
   let hints: ConnectionHints
@@ -67,7 +67,9 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// The first writer creates the file system and the database.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     if let nice = options.sessionNice { ProcessorShare.own.set(nice) }
-    let instance = PostgreSQLEngineInstance(engine: self, start)
+    var engine: PostgreSQLEngine = self
+    engine.options.freeSpace = options.freeSpace(for: start)
+    let instance = PostgreSQLEngineInstance(engine: engine, start)
     do throws(EngineError) { try await instance.attach(start.storage) } catch {
       instance.terminate()
       throw error
@@ -102,7 +104,11 @@ public struct PostgreSQLEngine: ComputeEngine {
   }
 }
 
-extension PostgreSQLEngine: DatabaseServerEngine {
+extension PostgreSQLEngine: DatabaseServerEngine, EncryptingEngine {
+  package var exemptsLocalClients: Bool {
+    if case .none = options.encryption { return false }
+    return options.listensOnLoopback && !options.encryptsLocally && !access.current.requiresTLS
+  }
   package var serverOptions: any ServerOptions { options }
   /// The servers that are running.
   var servers: [PostgreSQLServer] { parameters.servers.compactMap { $0 as? PostgreSQLServer } }
