@@ -278,8 +278,8 @@ extension EventType {
     case .backupWarning:
       Definition(
         .warning,
-        meaning: "The destination has a property that needs attention, such as versioning; or a graceful stop could "
-          + "not store the last commits in it.")
+        meaning: "The destination has a property that needs attention, such as versioning; backups of the "
+          + "retention period were given up for lack of space; or a graceful stop could not store the last commits.")
     case .pageRestored:
       Definition(
         .warning,

@@ -189,6 +189,7 @@ extension BackupStatus {
         lines.append("  nothing is restorable yet")
       }
     }
+    if let givenUpBefore { lines.append("  the backups before \(utc(givenUpBefore)) were given up for lack of space") }
     if let fullCopyBytes { lines.append("  base backup in progress: \(ByteCount(fullCopyBytes)) written") }
     if let trouble { lines.append("  the backup is stalled: \(trouble)") }
     if let contentsVerifiedAt { lines.append("  all checksums verified since \(utc(contentsVerifiedAt))") }

@@ -12,6 +12,8 @@ package enum DamageBug: CaseIterable, Sendable {
   case repairsWithChangedPages
   /// A full destination deletes a damaged base backup, although no other one restores its commits.
   case fullDestinationDeletesDamagedBase
+  /// The loss of a snapshot's entry is taken for a deletion.
+  case vanishedSnapshotExpires
 }
 
 /// The damaged objects of a history, and the restore points that depend on them.

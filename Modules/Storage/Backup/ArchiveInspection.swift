@@ -67,7 +67,7 @@ extension BackupHistory {
   /// The receipt of a snapshot takes the place of a missing entry.
   package func readPins(in listing: ArchiveMap) async throws(BackupError) -> [(name: String, pin: ArchivePin?)] {
     var found: [(name: String, pin: ArchivePin?)] = []
-    let receipts: [SnapshotReceipt] = listing.receiptsWithoutEntry
+    let receipts: [SnapshotReceipt] = place.plantedBug == .vanishedSnapshotExpires ? [] : listing.receiptsWithoutEntry
     let snapshots: [String] = (Array(listing.names(in: ArchiveName.snapshots)) + receipts.map(\.entry)).sorted()
     for name in snapshots + listing.names(in: ArchiveName.holds) {
       if let receipt = receipts.first(where: { $0.entry == name }) {

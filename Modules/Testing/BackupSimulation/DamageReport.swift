@@ -17,6 +17,8 @@ package struct DamageReport: Sendable, Equatable {
     case interruptedScrub = "interrupted scrubs"
     case interruptedRepair = "interrupted repairs"
     case snapshot = "snapshots"
+    case vanishedSnapshot = "vanished snapshots"
+    case shortenedWindow = "windows shortened for space"
     case clone = "clones"
     case restore = "complete reads"
     case failedRestore = "failed reads"

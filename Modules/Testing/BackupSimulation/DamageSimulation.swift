@@ -11,6 +11,7 @@ import BorealisVolume
 /// - A read from the backup is right or fails, and a snapshot or clone fails only while damage is unrepaired.
 /// - Nothing counts as restorable after a scrub or for seven days if it is not, or after any process failed to read it.
 /// - A part whose pages are unchanged is repaired, and a repair writes exactly the original bytes.
+/// - A snapshot whose entry vanishes is reported and stays readable, and what is given up for space is reported.
 package final class DamageSimulation {
   /// A commit with the pages that clients saw.
   private struct Point {
@@ -23,6 +24,10 @@ package final class DamageSimulation {
   private static let rounds: Int = 14
 
   private var chance: DeterministicGenerator
+  /// Decides on shortages and on the objects of snapshots, which only a quarter of the seeds have.
+  private var mishaps: DeterministicGenerator?
+  /// The snapshots whose entries have vanished.
+  private var vanished: Set<String> = []
   private let volume: ModelVolume
   private let archiver: ModelArchiver
   private var points: [Point] = []
@@ -38,6 +43,7 @@ package final class DamageSimulation {
     volume.logsCopyDeltas = seed % 3 == 0
     archiver = ModelArchiver(volume, retention: days * ArchiveScrub.day, bug: bug, chance.fork())
     (self.volume, self.chance) = (volume, chance)
+    mishaps = seed % 4 == 2 ? DeterministicGenerator(seed: ~seed) : nil
   }
   /// Runs one seed, which always gives the same report.
   package static func run(seed: UInt64, bug: DamageBug? = nil) async -> DamageReport {
@@ -74,6 +80,7 @@ package final class DamageSimulation {
         archiver.note(.day)
       }
       try await archiver.scrub(olderThan: ArchiveScrub.interval)
+      try await addMishap()
       try await archiver.maintain()
     }
     for snapshot in snapshots { try await restore(snapshot) }
@@ -97,6 +104,29 @@ package final class DamageSimulation {
   private func damage() {
     let folder = chance.chance(3, in: 4) ? "pages/" : chance.chance(2, in: 3) ? "log/" : "base/"
     if let text = archiver.sink.damage(in: folder, now: archiver.now, &chance) { archiver.note(.damage, text) }
+  }
+  /// Makes space short, or loses or repairs an object of a snapshot, and checks which snapshots are reported.
+  private func addMishap() async throws {
+    guard let kind = mishaps?.index(6), let amount = mishaps?.index(20_000) else { return }
+    let name: String? = snapshots.isEmpty ? nil : snapshots[amount % snapshots.count].snapshot
+    switch (kind, name) {
+    case (0, let name?), (1, let name?):
+      archiver.sink.remove(ArchiveName.snapshots + name)
+      if vanished.insert(name).inserted { archiver.note(.vanishedSnapshot, "the entry of \(name) vanishes") }
+    case (2, let name?) where !vanished.contains(name):
+      // The previous release writes no receipts.
+      for receipt in try await history.map().receipts where receipt.snapshot == name {
+        archiver.sink.remove(receipt.name)
+      }
+    case (3, _):
+      for receipt in try await history.missingSnapshots() { try await history.restoreEntry(from: receipt) }
+      vanished = []
+    default: archiver.shortage = UInt64(amount)
+    }
+    let reported: [String] = try await archiver.reopened().missingSnapshots().map(\.snapshot)
+    guard Set(reported) == vanished.intersection(snapshots.compactMap(\.snapshot)) else {
+      throw DamageViolation("the snapshots \(reported) are reported as missing, instead of \(vanished.sorted())")
+    }
   }
   private func commit() async throws {
     let volume = volume

@@ -11,6 +11,8 @@ final class ModelArchiver {
   private let bug: DamageBug?
   private var chance: DeterministicGenerator
   var now: UInt64 = 20_000 * ArchiveScrub.day
+  /// The number of bytes that the next collection has to free.
+  var shortage: UInt64 = 0
   var report: DamageReport = DamageReport()
 
   private(set) var history: BackupHistory
@@ -74,7 +76,7 @@ final class ModelArchiver {
       (listed, found) = try await verify()
       guard found.plan != nil else { throw DamageViolation("a new base backup does not restore the latest commit") }
     }
-    if collects { try collect(listed, unusable: found.unusable) }
+    if collects { try await collect(listed, unusable: found.unusable) }
   }
   private func verify() async throws -> (ArchiveMap, ArchiveVerifier.Report) {
     let head = flush()
@@ -115,13 +117,20 @@ final class ModelArchiver {
     bases.append((base.name, base.begin, list, list.parts.indices.map { list.name(ofPart: $0, of: base) }))
     note(base.isIncremental ? .incrementalBase : .fullBase, "\(base.name) is written")
   }
-  private func collect(_ listed: ArchiveMap, unusable: Set<String>) throws {
-    var collection = ArchiveCollection(
-      of: listed, upTo: archived, keeping: .window(since: now - retention, budget: .max), runs: Array(1...run),
-      inProgress: [], number: now, unusable: unusable)
-    let pins = try (listed.names(in: ArchiveName.snapshots) + listed.names(in: ArchiveName.holds)).map { name in
-      (name: name, pin: try ArchivePin(decoding: sink.state.withLock { $0.objects[name] ?? [] }))
+  private func collect(_ listed: ArchiveMap, unusable: Set<String>) async throws {
+    let pins = try await history.readPins(in: listed).compactMap { name, pin in pin.map { (name: name, pin: $0) } }
+    try await history.addReceipts(for: pins, in: listed)
+    func plan(_ budget: UInt64) -> ArchiveCollection {
+      ArchiveCollection(
+        of: listed, upTo: archived, keeping: .window(since: now - retention, budget: budget), runs: Array(1...run),
+        inProgress: [], number: now, unusable: unusable)
     }
+    let budget: UInt64 = listed.budget(freeing: shortage) { budget in
+      var collection: ArchiveCollection = plan(budget)
+      collection.spare(pins, now: now)
+      return collection.freedBytes
+    }
+    var collection: ArchiveCollection = plan(budget)
     while let step = collection.next() {
       switch step {
       case .readPins: collection.spare(pins, now: now)
@@ -131,6 +140,19 @@ final class ModelArchiver {
     }
     verifier.willDelete(collection.obsolete)
     report.counts[.deletion, default: 0] += collection.obsolete.count
+    if shortage > 0 { try checkShortening(collection, of: listed.without(unusable), budget: budget) }
+    shortage = 0
+  }
+  /// Checks that a collection has freed enough if it could, kept the latest commit, and admits what it has given up.
+  private func checkShortening(_ collection: ArchiveCollection, of before: ArchiveMap, budget: UInt64) throws {
+    let left: ArchiveMap = collection.left
+    guard budget == 0 || collection.freedBytes >= shortage else { throw DamageViolation("too little is freed") }
+    guard left.plan(to: archived) != nil else { throw DamageViolation("the latest commit is given up for space") }
+    for file in logFiles where file.lastTime > max(now - retention, collection.givesUpBefore ?? 0) {
+      guard before.plan(to: file.through) != nil, left.plan(to: file.through) == nil else { continue }
+      throw DamageViolation("LSN \(file.through.lsn.value) is given up for space without a report")
+    }
+    if collection.givesUpBefore != nil { note(.shortenedWindow, "old backups are given up for space") }
   }
   /// Checks what a destination without space for a new base backup would delete while no intact one restores the head.
   ///

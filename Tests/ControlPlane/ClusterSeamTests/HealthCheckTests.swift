@@ -110,6 +110,7 @@ import Testing
       ("definition-problem", { $0.clusterFileProblem = "invalid JSON" }),
       ("release-obsolete", { $0.status.release = "0.5.0+1821.d8bf3f08" }),
       ("backup-stalled", { $0.status.backup?.trouble = "denied" }),
+      ("backup-window-shortened", { $0.status.backup?.givenUpBefore = Self.second }),
       ("backup-not-restorable", { $0.status.backup?.earliest = nil }),
       ("backup-behind", { $0.now += 300 * Self.second }), ("backup-unverified", { $0.status.backup?.verifiedAt = nil }),
       ("backup-behind backup-unverified", { $0.now += 900 * Self.second }),

@@ -39,13 +39,30 @@ import Testing
     await clone.stop()
   }
 
-  @Test("a place without room for two full copies goes on, and keeps its snapshots", arguments: [4, 5])
-  func startingOver(megabytes: Int) async throws {
+  @Test("a destination without space for two base backups keeps the one that it has")
+  func theLastBaseBackupStays() async throws {
+    let place = BackupDestination("small", sink: InMemoryBackupSink(capacity: 8 << 20))
+    let cluster = try await shop(megabytes: 2, in: place)
+    try await cluster.writeBaseBackup()
+    let history = try await cluster.backups()
+    // A base backup of the grown database would fit only in place of the last one.
+    try await cluster.writer.execute("UPDATE t SET v = randomblob(700000)")
+    await #expect(throws: BackupError.self) { try await cluster.archive() }
+    #expect(await !cluster.hasTold(.startedOver))
+    let last = try #require(try await history.summary().windows.last).to
+    let old = try await Cluster.restore(ClusterConfiguration("old") { Backup.off }, from: place, to: .lsn(last.lsn))
+    #expect(try await old.writer.number("SELECT count(*) FROM t") == 8)
+    await old.stop()
+    await cluster.stop()
+  }
+
+  @Test("a destination with space for little more than two base backups goes on, and keeps its snapshots")
+  func givingUpTheWindow() async throws {
     let sink = InMemoryBackupSink(capacity: 8 << 20)
-    let cluster = try await shop(megabytes: megabytes, in: BackupDestination("small", sink: sink))
-    for round in 0..<40 { try await rewrite(round % 16, of: cluster) }
+    let cluster = try await shop(megabytes: 3, in: BackupDestination("small", sink: sink))
+    for round in 0..<40 { try await rewrite(round % 12, of: cluster) }
     try await expectRestorable(cluster)
-    #expect(await cluster.hasTold(.startedOver))
+    #expect(await cluster.status().backup?.givenUpBefore != nil)
     let view = try await cluster.at(.snapshot("empty"))
     #expect(try await view.endpoint.number("SELECT count(*) FROM t") == 0)
     await view.close()

@@ -220,6 +220,7 @@ package struct BlueGreen {
         try production.perform(listeners.production.opening)
       }
     }
+    try keepSources(of: production)
     try standby?.server.tearDown()
     if standby == nil, var file = try? ClusterFile.load(from: record.standby) {
       // The standby is stopped. Its next start removes the deployment's read-only setting from its database, so a
@@ -232,5 +233,16 @@ package struct BlueGreen {
     try production.server.tearDown()
     record.remove()
     return record
+  }
+  /// Makes the backup of production independent of the other cluster's directory.
+  ///
+  /// Migration: only a cluster that release 0.6.0 or earlier has created can still depend on it.
+  private func keepSources(of production: Side) throws {
+    guard production.file.backupTo == nil else { return }
+    do {
+      try BackupSource(production.directory, named: nil).keepSources(in: production.directory)
+    } catch let error as BackupError where error.code == .damaged || error.code == .notFound {
+      onProgress("warning: the first commits of \(production.directory) cannot be restored: \(error)")
+    }
   }
 }

@@ -95,11 +95,7 @@ struct BlueGreenCommand: ParsableCommand {
       }
       print("\(record.production) is an ordinary cluster again.")
       guard Files.exists(ClusterFile.path(in: record.standby)) else { return }
-      print(
-        """
-        \(record.standby) is read-only and no longer follows. Before you delete it, run `borealis detach \
-        \(ShellWord.quoted(record.production))`, which waits until production needs nothing from its backup.
-        """)
+      print("\(record.standby) is read-only and no longer follows. Production needs nothing from its backup.")
     }
   }
 }

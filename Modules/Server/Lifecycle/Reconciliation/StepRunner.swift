@@ -111,7 +111,7 @@ struct StepRunner {
         let (source, point) = try resolve(origin)
         _ = try source.makeCluster(
           file, in: directory, at: point, isCopied: origin.isCopied,
-          formatLevel: supervisor.store.current.activeFormatLevel)
+          formatLevel: supervisor.store.current.activeFormatLevel, keepsSources: false)
         postCreation(from: origin)
       } else {
         try ClusterDirectory.prepare(directory)
