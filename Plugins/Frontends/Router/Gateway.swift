@@ -119,7 +119,7 @@
       guard let numeric = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) else {
         return retry(client, relay)
       }
-      bootstrap.connect(to: numeric).whenComplete { [self] result in
+      bootstrap.connect(to: numeric, for: channel).whenComplete { [self] result in
         guard case .success(let server) = result else { return retry(client, relay) }
         connected.withLock { connected in
           connected[ObjectIdentifier(channel)]?.server = address

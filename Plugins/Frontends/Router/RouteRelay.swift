@@ -139,7 +139,7 @@
       }
       let other = NIOLoopBound(
         RelayHandler(.server, toClients, linger: limits.linger), eventLoop: client.eventLoop)
-      connect(address, from: client.eventLoop, other).whenComplete { result in
+      connect(address, for: client, other).whenComplete { result in
         let server: any Channel
         switch result {
         case .success(let made): server = made
@@ -163,15 +163,16 @@
       }
     }
     private func connect(
-      _ address: EngineAddress, from loop: any EventLoop, _ handler: NIOLoopBound<RelayHandler>
+      _ address: EngineAddress, for client: any Channel, _ handler: NIOLoopBound<RelayHandler>
     ) -> EventLoopFuture<any Channel> {
-      var bootstrap = ClientBootstrap.relaying(through: handler, on: loop).connectTimeout(.seconds(2))
+      var bootstrap = ClientBootstrap.relaying(through: handler, on: client.eventLoop).connectTimeout(.seconds(2))
       if let bytes = limits.sendBufferBytes {
         bootstrap = bootstrap.channelOption(.socketOption(.so_sndbuf), value: bytes)
       }
       // A numeric address bypasses the resolver, which would need another thread.
-      if let number = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) {
-        return bootstrap.connect(to: number)
+      let host: String = address.host == "localhost" ? "127.0.0.1" : address.host
+      if let number = try? SocketAddress(ipAddress: host, port: Int(address.port)) {
+        return bootstrap.connect(to: number, for: client)
       }
       return bootstrap.connect(host: address.host, port: Int(address.port))
     }

@@ -42,5 +42,7 @@ class Relays:
         for address, port, target in wanted - set(self.processes):
             listener = f"TCP4-LISTEN:{port},bind={address},fork,reuseaddr,nodelay,keepalive,backlog=1024"
             listener += ",keepidle=300,keepintvl=30,keepcnt=2"
-            command = ["socat", "-b65536", listener, f"TCP4:{target}:{port},nodelay"]
+            # MySQL must not take a client of a published port for one at 127.0.0.1.
+            source = "" if address == "127.0.0.1" or port == API_PORT else ",bind=127.255.255.254"
+            command = ["socat", "-b65536", listener, f"TCP4:{target}:{port},nodelay{source}"]
             self.processes[address, port, target] = subprocess.Popen(command, start_new_session=True)
