@@ -31,7 +31,7 @@ extension Cluster {
       post(members[i].isStale ? .readerStale : .readerCurrent, text, fields: [.instance: name.name])
     }
   }
-  /// Takes the readers whose engines report a difference out of the reader endpoint, and returns the others to it.
+  /// Takes the readers whose engines report a difference out of the shared endpoints, and returns the others.
   func noteDifferences() {
     for i in members.indices where members[i].role == .reader && members[i].state == .available {
       guard members[i].differs == report(of: members[i]).differences.isEmpty else { continue }

@@ -79,10 +79,10 @@ final class EndpointDirectory: Sendable {
       offered.first { $0.instance == instance } ?? remoteEntries.first { $0.instance == instance }
     }
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
-      guard endpoint == .reader else { return offered + remoteEntries }
+      // If all readers differ from the writer, the reader endpoint leads to the writer.
+      let (local, remote) = (offered.filter { $0.mayServe(endpoint) }, remoteEntries.filter { $0.mayServe(endpoint) })
+      guard endpoint == .reader else { return local + remote }
       if now < readersDueAt { return [] }
-      // If all readers differ from the writer, the endpoint leads to the writer.
-      let (local, remote) = (offered.filter { !$0.differs }, remoteEntries.filter { !$0.differs })
       // A current reader is preferred to a stale one, and then a warm reader to a warming one.
       func rank(_ entry: Entry) -> Int { entry.isStale ? 2 : entry.isWarming ? 1 : 0 }
       let best = (local + remote).filter { $0.role == .reader && $0.isAvailable }.map(rank).min() ?? .max
@@ -373,6 +373,8 @@ final class EndpointDirectory: Sendable {
 }
 
 extension EndpointDirectory.Entry {
+  /// Returns whether the instance's data allows it to serve an endpoint; one that differs serves only its own.
+  func mayServe(_ endpoint: Endpoint) -> Bool { !differs || endpoint == .instance(instance) }
   var member: EndpointMember {
     let connections: Int = max(0, engine.statistics.connections - (isRemote ? 0 : idle.count))
     return EndpointMember(instance, role: role, zone: zone, isAvailable: isAvailable, connections: connections)

@@ -35,11 +35,11 @@ extension ClusterEndpoint {
   ///
   /// The result is false as soon as the cluster considers the instance failed or replaced, even if the instance is only
   /// unreachable and still runs. In a planned failover, the result stays true until open transactions have had time to
-  /// finish.
+  /// finish. A reader that differs from the writer keeps only the connections of its own endpoint.
   package func isCurrent(_ target: EndpointTarget) -> Bool {
     guard target.role == .writer || routed != .cluster else { return false }
     return directory.entry(of: target.instance).map {
-      ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine
+      ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine && $0.mayServe(routed)
     } ?? false
   }
 }

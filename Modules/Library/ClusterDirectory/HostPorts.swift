@@ -12,6 +12,8 @@ package struct HostPorts: Codable, Equatable, Sendable {
   package var ports: [Int: UInt16] = [:]
   /// The last byte of the writer instance's address, if the writer runs on this host.
   package var writer: Int?
+  /// The last bytes of the addresses of the readers that differ from the writer, or nil if there are none.
+  package var differing: [Int]?
   /// The version of glibc that has sorted the database's indexes, if their order depends on it.
   package var collation: String?
   /// The oldest version of PostgreSQL that may write to the volume, once a server has tried to start.

@@ -79,6 +79,8 @@ final class ManagedHostService: ClusterFeature {
       if let host = network.host(of: name) { new.ports[host] = open[name] }
     }
     new.writer = available.first(where: \.isWriter).map { network.host(of: $0.identifier) ?? 0 }
+    let differing: [Int] = available.filter { $0.differences != nil }.compactMap { network.host(of: $0.identifier) }
+    new.differing = differing.isEmpty ? nil : differing
     new.ports[ManagedNetwork.proxyHosts.writer] = EngineAddress(reported: status.proxy?.address)?.port
     new.ports[ManagedNetwork.proxyHosts.reader] = EngineAddress(reported: status.proxy?.readerAddress)?.port
     state.withLock { state in

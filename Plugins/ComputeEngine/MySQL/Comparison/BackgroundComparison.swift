@@ -214,9 +214,9 @@
     private func message(for name: TableName, isLasting: Bool) -> String {
       let finding: String =
         "table \(name) on \(context.instance) differs from the writer in \(schedule.differences[name] ?? "its rows")"
-      guard isLasting else { return finding + ", so the reader leaves the reader endpoint until it has a new server" }
-      return finding + ", although the reader has had a new server for that reason; it stays out of the reader "
-        + "endpoint until the table is equal or you run `borealis reboot` for the reader"
+      guard isLasting else { return finding + ", so the reader leaves the shared endpoints until it has a new server" }
+      return finding + ", although the reader has had a new server for that reason; it stays out of the shared "
+        + "endpoints until the table is equal or you run `borealis reboot` for the reader"
     }
     private func post(_ notice: EventNotice) {
       if !state.withLock({ $0.isEnded }) { context.onEvent(notice) }

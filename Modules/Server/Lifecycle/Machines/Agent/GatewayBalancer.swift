@@ -59,6 +59,21 @@
       return members.first { $0.member.instance == chosen }?.server
     }
 
+    /// Returns the servers that must lose the clients of a route, because their readers differ from the writer.
+    static func barredServers(of route: MachineOrders.Route, among machines: [MachineReport]) -> [Server] {
+      machines.flatMap { report in
+        report.hosts.filter { $0.network == route.network }.compactMap(\.ports).flatMap { open in
+          (open.differing ?? []).filter { bars($0, of: open, from: route) }.compactMap { target in
+            open.ports[target].map { Server(machine: report.machine.address, port: $0) }
+          }
+        }
+      }
+    }
+    /// Returns whether a target is a reader that differs from the writer, and the route is not that reader's own.
+    private static func bars(_ target: Int, of open: HostPorts, from route: MachineOrders.Route) -> Bool {
+      open.differing?.contains(target) == true && !route.address.hasSuffix(".\(target)")
+    }
+
     private static func candidates(for route: MachineOrders.Route, among machines: [MachineReport]) -> [Candidate] {
       var all: [Candidate] = []
       for report in machines {
@@ -70,7 +85,7 @@
             route.targets.count > 1 && !route.prefersReaders
             || open.hasInstance && (open.writer != nil) != route.prefersReaders
           for target in route.targets where !route.excludesWriter || open.writer != target {
-            guard let port = open.ports[target] else { continue }
+            guard let port = open.ports[target], !bars(target, of: open, from: route) else { continue }
             all.append(
               Candidate(
                 server: Server(machine: report.machine.address, port: port), host: host, zone: report.machine.zone,

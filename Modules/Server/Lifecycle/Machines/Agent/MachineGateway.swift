@@ -82,6 +82,7 @@
         return new.isClosed == true
           || Set([former[client.listener]?.cluster, new.cluster].compactMap(\.self)).count > 1
       }
+      disconnectFromDifferingReaders(among: machines, known)
       guard routes != nil || !known.problems.isEmpty else { return [] }
       var problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
         "the gateway \($0); the network of --addresses must be local to this machine, and its ports free"
@@ -93,6 +94,15 @@
       }
       table.withLock { [problems] in $0.problems = problems }
       return problems
+    }
+    private func disconnectFromDifferingReaders(among machines: [MachineReport], _ table: Table) {
+      guard machines.contains(where: { $0.hosts.contains { $0.ports?.differing != nil } }) else { return }
+      let barred: [EngineAddress: [EngineAddress]] = table.routes.mapValues { route in
+        GatewayBalancer.barredServers(of: route, among: machines).compactMap { server in
+          table.resolved[server.machine].map { EngineAddress(host: $0, port: server.port) }
+        }
+      }
+      gateway.disconnect { client in client.server.map { barred[client.listener]?.contains($0) == true } ?? false }
     }
     func stop() {
       _ = gateway.listen(on: [])
