@@ -196,9 +196,8 @@ extension EventType {
           + "have been stopped](../Guides/MySQLMigration.md#upgrading-from-borealis-050).")
     case .externalReplicationFiltered:
       Definition(
-        .warning, fields: [.instance],
-        meaning: "A MariaDB writer now ignores the source's changes of `mysql.rds_*`, and therefore also its `ALTER "
-          + "SEQUENCE` statements.")
+        .info, fields: [.instance],
+        meaning: "A MariaDB writer has begun to leave out the source's changes of `mysql.rds_*`.")
     case .standbyCopied:
       Definition(
         .info, fields: [.instance],

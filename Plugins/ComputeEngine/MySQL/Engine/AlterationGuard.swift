@@ -16,7 +16,8 @@
   /// MySQL rebuilds a table in the system tablespace without a new file. The access library therefore writes a file of
   /// its own before replicated DDL, and refuses the statement if that write fails.
   ///
-  /// The guard also refuses DDL that the writer has run under other `DDLSettings` than the reader has.
+  /// The guard also refuses DDL that the writer has run under other `DDLSettings` than the reader has, and the first
+  /// full-text index of a reader with several workers.
   final class AlterationGuard: Sendable {
     /// A row of the process list that belongs to replication.
     struct ReplicationThread: Equatable {
@@ -37,6 +38,8 @@
       let own: DDLSettings
       /// The end of the writer's binary log in the view, which has the results of all earlier DDL.
       let position: UInt64
+      /// Whether the server applies transactions in parallel only because it has no full-text index.
+      let refusesFullText: Bool
       /// Returns the variables that have been set since the server started.
       let changedVariables: @Sendable () -> Set<String>
     }
@@ -71,7 +74,7 @@
     ///
     /// The query is prepared now to avoid a deadlock. Replication can run an account statement in parallel with the
     /// DDL, and that statement blocks logins and ordinary queries while it waits for the DDL to commit first.
-    func watch(_ server: MySQLServer, writer: KeptConnection) throws(ServerError) {
+    func watch(_ server: MySQLServer, writer: KeptConnection, refusesFullText: Bool) throws(ServerError) {
       guard ReaderGuards.areOn else { return server.configuration.onLog(ReaderGuards.warning) }
       let settings: SettingsCheck
       do throws(SQLError) {
@@ -80,7 +83,8 @@
         let position = try server.admin.query("SHOW BINARY LOGS").dropLast().last.flatMap {
           DDLSettings.position(file: "\($0[0])", bytes: UInt64("\($0[1])") ?? 0)
         }
-        settings = SettingsCheck(writer: writer, own: own, position: position ?? 0) { [weak server] in
+        settings = SettingsCheck(writer: writer, own: own, position: position ?? 0, refusesFullText: refusesFullText) {
+          [weak server] in
           server?.changedVariables.withLock { $0 } ?? []
         }
       } catch {
@@ -119,6 +123,9 @@
             }
           }
         }
+        if objection == nil, settings?.refusesFullText == true, Self.createsFullText(statements, file: name ?? "") {
+          objection = "the writer created the first full-text index, for which a reader needs a single worker"
+        }
         if objection == nil, let settings {
           objection = try Self.objection(to: Self.settings(affecting: statements, file: name ?? ""), settings)
         }
@@ -136,6 +143,11 @@
       "the writer changed a table that is versioned by transaction IDs, which a reader cannot repeat; to avoid a "
       + "replacement after each change, give the table's ROW START and ROW END columns the type TIMESTAMP(6)"
 
+    /// Returns whether the statements of replication create a full-text index, while one of them creates a file.
+    static func createsFullText(_ statements: [String], file: String) -> Bool {
+      file.lowercased().starts(with: #/fts_[0-9a-f]{16}_/#)
+        || statements.contains { words(of: $0).contains("fulltext") }
+    }
     /// Returns the settings that can affect the statements of replication while one of them creates a file.
     static func settings(affecting statements: [String], file: String) -> [String] {
       (file.lowercased().hasPrefix("fts_") ? DDLSettings.ofFullText : [])

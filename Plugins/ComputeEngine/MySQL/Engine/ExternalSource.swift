@@ -53,7 +53,9 @@
     var applierError: Int = 0
     /// Whether the server knows a file of the source's binary log, which MariaDB learns at its first connection.
     var hasLogFile: Bool = false
-    var hasFilter: Bool = false
+    /// The place in the relay log before which all transactions have been applied.
+    var relayFile: String = ""
+    var relayPosition: UInt64 = 0
 
     /// Returns the record that describes the threads, given the one that is stored.
     func record(after stored: SourceRecord) -> SourceRecord {
@@ -102,7 +104,7 @@
         receiverError = "error \(text("Last_IO_Errno")): \(text("Last_IO_Error").prefix(400))"
       }
       applierError = Int(text("Last_SQL_Errno")) ?? 0
-      hasFilter = !text("Replicate_Wild_Ignore_Table").isEmpty
+      (relayFile, relayPosition) = (text("Relay_Log_File"), UInt64(text("Relay_Log_Pos")) ?? 0)
       hasLogFile = !text("Source_Log_File").isEmpty
     }
   }

@@ -71,10 +71,22 @@
       return waiting?.isEmpty == true
     }
     /// Kills the server, because the next writer's crash recovery loses no commit and is faster than a normal shutdown.
+    ///
+    /// A writer with a full-text index first gets ten seconds for a shutdown, which stores the index. Crash recovery
+    /// would leave out the rows whose transactions were open when the index was last stored.
     func finishHandover(timeoutMilliseconds: UInt64) async {
       guard let server = database?.server else { return }
-      server.terminate()
-      _ = await onThread { server.waitForEnd(milliseconds: timeoutMilliseconds) }
+      let hasIndex: Bool? = await withTimeout(milliseconds: 5000) { [role] in
+        await onThread { role == .writer && (try? server.hasFullTextIndex()) == true }
+      }
+      await onThread {
+        if hasIndex == true {
+          server.beginStop()
+          server.waitForEnd(milliseconds: 10_000)
+        }
+        server.terminate()
+        server.waitForEnd(milliseconds: timeoutMilliseconds)
+      }
     }
 
     func stop() async {

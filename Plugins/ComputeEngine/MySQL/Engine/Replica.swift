@@ -53,7 +53,7 @@
         MySQLTarget(
           place: .network(address, authority: authority), user: Accounts.clusterUser, password: password,
           timeoutSeconds: 3))
-      try view.alterations.watch(server, writer: writer)
+      try view.alterations.watch(server, writer: writer, refusesFullText: try server.chooseWorkers())
       try server.runUnlogged(BlockerQuery(flavor: server.flavor).setup)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
       // The view has the writer's old binary logs. Unless they are removed here, their pages would have to be copied
@@ -179,6 +179,26 @@
         // volume has no write quorum, the reader therefore cannot reach that position, although it has applied all
         // events that it has received.
         state.isWaitingForEvents = rows.first?["Seconds_Behind_Master"] == 0
+      }
+    }
+  }
+
+  extension MySQLServer {
+    /// Gives a reader with a full-text index one worker, and returns whether a first such index needs a new server.
+    ///
+    /// Phrase searches miss rows that were not committed in the order of their insertion, as happens with several
+    /// workers. A number that the user has set stays in effect.
+    fileprivate func chooseWorkers() throws(ServerError) -> Bool {
+      let names: [String] =
+        flavor == .mysql
+        ? ["replica_parallel_workers", "slave_parallel_workers"] : ["slave_parallel_threads", "slave_parallel_workers"]
+      guard names.allSatisfy({ configuration.parameters[$0] == nil }) else { return false }
+      do throws(SQLError) {
+        guard try hasFullTextIndex() else { return true }
+        try admin.query("SET GLOBAL \(names[0]) = 1")
+        return false
+      } catch {
+        throw ServerError(.notStarted, "server of \(instance)", "could not be set up: \(error.message)")
       }
     }
   }

@@ -71,6 +71,7 @@
         (mounted, self.mount) = (mount, mount)
         server = try starter.startServer(record, in: path, account)
         try server.finishLoggedXATransactions()
+        if let problem = try server.takeFullTextProblem() { start.warn(problem) }
         if let view {
           try server.applyTimeZone()
           let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9

@@ -20,6 +20,7 @@
       let stored: SourceRecord? = try session.rowsIfExists(SourceRecord.query)?.first.map(SourceRecord.init)
       var (record, isSourceNamed): (SourceRecord, Bool) = (.stopped, false)
       if let source = SourceStatus(try session.query(SourceStatus.query)) {
+        try server.recoverSourcePosition(session)
         var decider: SourceStart = SourceStart(stored: stored, rewind: history.rewind)
         decider.skipsStart = server.configuration.parameters["skip_replica_start"].map {
           ["on", "1", "true"].contains($0.lowercased())

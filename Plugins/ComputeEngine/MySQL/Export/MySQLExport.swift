@@ -71,6 +71,7 @@
         account: owner.map { ServerAccount(ordinary: $0) }, capacity: settings.bounds.upperBound)
       configuration.parameters = job.parameters.merging(job.overrides) { $1 }
       configuration.overrides = ["skip_networking": "ON", "event_scheduler": "OFF"]
+      configuration.isLastServer = true
       return configuration
     }
     /// Runs crash recovery, prepares the accounts, shuts the server down, and returns the administrator's name.
@@ -105,6 +106,7 @@
     }
     private func prepare(_ server: MySQLServer, password: String, notes: inout [String]) throws -> String {
       try server.finishLoggedXATransactions()
+      if let problem = try server.takeFullTextProblem() { notes.append("Note that \(problem).") }
       let session: MySQLSession = try server.unloggedSession()
       defer { session.close() }
       let position: String = "\(try session.query(flavor.writtenPosition).first?[0] ?? .text(""))"

@@ -35,6 +35,8 @@
     /// Values that override all others: those that a reader takes from its writer, and those with which tests show what
     /// fails without `ServerSettings.fixed`.
     var overrides: [String: String] = [:]
+    /// Whether the files leave Borealis after this server, as in an export.
+    var isLastServer: Bool = false
     var onLog: @Sendable (String) -> Void = { _ in }
 
     var local: String { directory + "/local" }
@@ -55,7 +57,6 @@
       var lastLines: [String] = []
       var isReady = false
       var hasAccessControl = false
-      var hasFailedAtRDSTable: Bool = false
     }
     let configuration: ServerConfiguration
     /// The cluster's connection for brief statements.
@@ -79,10 +80,6 @@
     var flavor: MySQLFlavor { configuration.settings.flavor }
     /// Whether the server has loaded the `AccessLibrary`, which checks clients' IP addresses and IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
-    /// Returns whether MariaDB has failed to replicate a change of a table of RDS since the last call.
-    ///
-    /// The log is needed for this, because `SHOW REPLICA STATUS` may show the error of another worker.
-    func takeFailureAtRDSTable() -> Bool { log.withLock { exchange(&$0.hasFailedAtRDSTable, with: false) } }
     /// The last lines of the server's log, formatted to be appended to an error message.
     var logExcerpt: String {
       let lines = log.withLock { $0.lastLines }
@@ -117,7 +114,6 @@
         guard line != AccessLibrary.announcement else { return log.withLock { $0.hasAccessControl = true } }
         log.withLock { log in
           log.isReady = log.isReady || line.contains(": ready for connections.")
-          if line.contains("[ERROR] Slave"), line.contains("mysql.rds_") { log.hasFailedAtRDSTable = true }
           log.lastLines = log.lastLines.suffix(11) + [line]
         }
         configuration.onLog(line)

@@ -31,12 +31,13 @@
       // MariaDB tells the access library of a login only after `log_output` has been set, even with the same value.
       let first = ["SET sql_mode = '', sql_log_bin = 0", "SET GLOBAL log_output = 'FILE'"]
       let script = first + accounts.ownStatements + accounts.masterReset
+      let recovery: FullTextRecovery = FullTextRecovery(flavor: settings.flavor, isLasting: isLastServer)
       for (path, text) in [
         (
           file,
           "# Written by Borealis for instance \(instance). Manual changes are overwritten.\n[mysqld]\n" + lines.joined()
         ),
-        (startupScript, script.map { $0 + ";\n" }.joined()),
+        (startupScript, script.map { $0 + ";\n" }.joined() + recovery.script),
       ] {
         try SystemFiles.write(text, to: path, mode: 0o600)
         try SystemFiles.share(path, with: owner)
@@ -85,7 +86,8 @@
         return ["skip_slave_start": "ON", "loose_master_retry_count": "1000000000"]
       }
       return [
-        "skip_replica_start": "ON", "relay_log_recovery": "ON", "replica_parallel_workers": "0",
+        "skip_replica_start": "ON", "relay_log_recovery": installation.needsSourceRecovery ? "OFF" : "ON",
+        "replica_parallel_workers": "0",
         "replicate_wild_ignore_table": SystemObjects.tablePattern,
       ]
     }

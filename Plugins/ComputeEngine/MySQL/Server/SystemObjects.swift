@@ -113,8 +113,7 @@
       // The first record keeps `ExternalReplicationMonitor` from starting the threads again, and the second corrects
       // what it has recorded if they took long to stop.
       let stop: String = onWriter + store(.stopped) + "STOP REPLICA; " + store(.stopped)
-      let unfilter: String = flavor == .mariadb ? "SET GLOBAL replicate_wild_ignore_table = ''; " : ""
-      let reset: String = stop + unfilter + "RESET REPLICA ALL; " + store(.stopped)
+      let reset: String = stop + "RESET REPLICA ALL; " + store(.stopped)
       // A procedure cannot read the applier's error, so it waits for `ExternalReplicationMonitor` to record it. The
       // lock keeps two callers from both skipping for the same error.
       let skip: String = """
