@@ -4,6 +4,12 @@
   @testable import BorealisMySQL
 
   @Suite struct AlterationGuardTests {
+    @Test func aFullTextIndexIsRecognizedByItsStatementOrItsFiles() {
+      #expect(AlterationGuard.createsFullText(["CREATE FULLTEXT INDEX k ON t (b)"], file: "#ddl-check-7.ibd"))
+      #expect(AlterationGuard.createsFullText([], file: "FTS_000000000000001a_CONFIG.ibd"))
+      #expect(!AlterationGuard.createsFullText(["CREATE TABLE fts_log (`fulltext` TEXT)"], file: "fts_log.ibd"))
+    }
+
     @Test(arguments: [
       "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())", "alter table t add u double default rand()",
       "ALTER TABLE t ADD u DATETIME(6) DEFAULT SYSDATE(6)", "ALTER TABLE t ADD u INT DEFAULT NEXT VALUE FOR s",
