@@ -9,6 +9,7 @@
 #   package   the Debian package tools    hosts      the tools that boot containers with systemd
 #   nftables  the packet filter           stress     fio and stress-ng
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
+#   mysql9    MySQL 9.6, where Borealis does not look unless a test asks for it
 #   mariadb   the MariaDB server and client
 #   ceph-manager  the Ceph daemon that reports free space
 #   sysbench  the load generator of the MySQL benchmarks
@@ -198,9 +199,9 @@ install_minio() {
 
 # Debian has no MySQL, so it comes from conda-forge. As root, the servers run under a user ID of their own, which may
 # be unable to enter the checkout.
-install_mysql() { # install_mysql SERIES
+install_mysql() { # install_mysql SERIES [PARENT]
   local prefix=$root/.build-mysql-$1 server conda
-  if [ "$(id -u)" = 0 ]; then prefix=/opt/mysql-$1; fi
+  if [ "$(id -u)" = 0 ]; then prefix=${2:-/opt}/mysql-$1; fi
   for server in "$(command -v mysqld)" {"$prefix"/bin,/usr/sbin,/usr/libexec,/{opt,usr/local}/mysql*/bin}/mysqld; do
     if [ -x "$server" ] && [[ $("$server" --no-defaults --version 2>/dev/null) == *" Ver $1."* ]]; then return; fi
   done
@@ -483,6 +484,7 @@ for group in "$@"; do
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
+  mysql9) install_mysql 9.6 /opt/borealis-tests ;;
   postgresql17) install_postgresql 16.14; install_postgresql 17.9; install_postgresql 17.10 ;;
   postgresql-versions)
     program cc gcc

@@ -57,6 +57,7 @@ MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa
 MYSQL_OUTSIDE = 'Tests/EndToEnd/Replication/mysql_outside.py "$BOREALIS"'
 MYSQL_OUTSIDE_LONG = "running errors backtrack backtrack_source copies master_user awake replacement regions"
 DIFFERENCES = 'Tests/EndToEnd/Replication/differences.py "$BOREALIS"'
+FULL_TEXT = 'Tests/EndToEnd/Replication/full_text.py "$BOREALIS"'
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 CALLS_ON_SERVERS = r"^SQLCallTests\.ServerCallTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
@@ -81,7 +82,8 @@ def targets(*names: str) -> str:
 
 def with_mysql(series: str) -> str:
     """A command prefix that makes the Swift tests use this release series of MySQL, or fail."""
-    return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
+    parent = "/opt/borealis-tests" if series.startswith("9.") else "/opt"
+    return f'env PATH="{parent}/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
 
 
 READER_NEEDS = ("mysql", "mariadb", "mysql-clients")
@@ -311,8 +313,16 @@ PARTS = [
     Part("reader-repair", PRODUCT, 20, 900, f"{DIFFERENCES} mariadb default", needs=("mariadb", "mysql-clients")),
     *(Part(f"differences-{engine}", LONG, 300, 3000,
            f"{with_mysql('8.4')} {DIFFERENCES} {engine} "
-           "default causes reused_ids coverage false_alarms parameters locks large",
+           "default causes coverage false_alarms parameters locks large",
            needs=(engine, "mysql-clients")) for engine in ("mysql", "mariadb")),
+    Part("full-text", PRODUCT, 15, 600, f"{FULL_TEXT} mariadb crash", needs=("mariadb", "mysql-clients")),
+    *(Part(f"full-text-{name}", LONG, 200, 2400,
+           f"{with_mysql(series)} {FULL_TEXT} {engine} operations open_transaction phrases",
+           needs=(name, "mysql-clients"))
+      for name, engine, series in (("mariadb", "mariadb", "8.4"), ("mysql", "mysql", "8.4"),
+                                   ("mysql80", "mysql", "8.0"), ("mysql9", "mysql", "9.6"))),
+    Part("shared-endpoints", LONG, 200, 2400, aws("shared_endpoints.py", folder="Replication"),
+         needs=(*AWS_MYSQL, "mariadb", "etcd"), needs_root=True),
     Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=MEASURES,
          needs=("mariadb", "mysql-clients", "etcd")),
     Part("compare-service", LONG, 150, 1800, aws("service_readers.py", folder="Replication"),
@@ -668,6 +678,9 @@ PARTS = [
     Part("mysql80-outside", LONG, 120, 1800,
          f"{with_mysql('8.0')} {MYSQL_OUTSIDE} mysql running errors own_statements backtrack",
          needs=("mysql80", "mysql-clients")),
+    Part("mysql9-outside", LONG, 180, 1800,
+         f"{with_mysql('9.6')} {MYSQL_OUTSIDE} mysql stopped running errors backtrack_source copies",
+         needs=("mysql9", "mysql-clients")),
     Part("mysql-rare-cases", LONG, 400, 3600,
          f"{with_mysql('8.4')} {MYSQL_USE} mysql migration history serverless; for engine in mysql mariadb; do "
          f"{with_mysql('8.4')} {MYSQL_USE} $engine full_disk large accounts acknowledged --all-statements; done",

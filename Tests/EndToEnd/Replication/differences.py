@@ -20,7 +20,7 @@ sys.dont_write_bytecode = True
 import pymysql
 from support.checks import contains, equal, expect
 from support.hosts import Fleet, Place
-from support.sessions import Refusal, login, session, sql
+from support.sessions import MySQLSession, Refusal, login, session, sql
 from support.system import environment, family, free_port
 from support.waiting import TIMEOUT
 
@@ -150,8 +150,24 @@ def add_differing_column(place: Place, table: str, column: str) -> None:
     in_another_zone(place, f"UPDATE {table} SET {column}_at = '2026-03-01 03:00'")
 
 
+def on_reader(place: Place, endpoint: str) -> MySQLSession:
+    """Opens sessions on an endpoint until one leads to a reader."""
+
+    def attempt() -> MySQLSession | None:
+        line = session(place, endpoint)
+        return line if line.run("SELECT @@read_only") == [["1"]] else line.close()
+
+    return place.fleet.until(f"{endpoint} leads to a reader", attempt)
+
+
+def is_closed(line: MySQLSession) -> bool:
+    with contextlib.suppress(Refusal):
+        return not line.run("SELECT 1")
+    return True
+
+
 def default(fleet: Fleet) -> None:
-    """A difference is repaired once; when it returns, it is reported and the reader stays out of the endpoint."""
+    """A difference is repaired once; when it returns, it is reported and the reader leaves the shared endpoints."""
     place = start(fleet)
     reader = instance(place, "reader")
     sql(place, "CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)")
@@ -160,8 +176,14 @@ def default(fleet: Fleet) -> None:
     fleet.until("the reader is back", lambda: sql(place, "SELECT @@read_only", endpoint="reader") == [["1"]])
     equal(findings(place), [])
 
+    place.ask("endpoint add", "reports", "--type", "any")
+    shared = [on_reader(place, endpoint) for endpoint in ("reader", "reports")]
+    own = session(place, reader)
     add_differing_column(place, "t", "b")
     wait_for_event(place, "table `main`.`t` on", "although the reader has had a new server")
+    fleet.until("the clients of shared endpoints are disconnected", lambda: all(map(is_closed, shared)))
+    equal([sql(place, "SELECT @@read_only", endpoint="reports") for _ in range(4)], [[["0"]]] * 4)
+    equal(own.run("SELECT @@read_only"), [["1"]])
     fleet.until("the reader has left", lambda: sql(place, "SELECT @@read_only", endpoint="reader") == [["0"]])
     (found,) = findings(place)
     equal((found["severity"], found["subject"]), ("critical", reader))
@@ -173,25 +195,6 @@ def default(fleet: Fleet) -> None:
     agree(place, "SELECT * FROM t")
     fleet.until("the reader is back", lambda: sql(place, "SELECT @@read_only", endpoint="reader") == [["1"]])
     equal(findings(place), [])
-
-
-def reused_ids(fleet: Fleet) -> None:
-    """A new server of a reader reuses the document IDs of purged rows, and its full-text index is repaired."""
-    place = start(fleet)
-    rows = "INSERT INTO t VALUES (1, 'apple'), (2, 'apple')"
-    sql(place, "CREATE TABLE t (id INT PRIMARY KEY, body TEXT, FULLTEXT (body))", rows)
-    sql(place, "UPDATE t SET body = 'pear'", "DELETE FROM t")
-    state = "SHOW ENGINE INNODB STATUS"
-    fleet.until("the rows are purged", lambda: "History list length 0" in sql(place, state)[0][2], TIMEOUT)
-    # This commit flushes the log of the purge.
-    sql(place, "CREATE TABLE later (n INT)")
-    place.ask("reboot", instance(place, "reader"))
-    settle(place)
-    sql(place, rows)
-    agree(place, "SELECT count(*) FROM t")
-    agree(place, "SELECT id FROM t WHERE MATCH (body) AGAINST ('+apple' IN BOOLEAN MODE) ORDER BY id")
-    # The server may one day stop reusing the IDs, so a repair is not required.
-    print(f"The reader was replaced {len(events(place, 'its table `main`.`t` differed'))} times.", flush=True)
 
 
 def causes(fleet: Fleet) -> None:
@@ -557,7 +560,7 @@ def regions(fleet: Fleet) -> None:
     fleet.until("the reader is equal", lambda: sql(second, "SELECT * FROM t", endpoint="reader") == rows, TIMEOUT)
 
 
-REPAIRS = (default, causes, reused_ids, coverage, large, hosts, regions)
+REPAIRS = (default, causes, coverage, large, hosts, regions)
 SCENARIOS = {one.__name__: one for one in (*REPAIRS, false_alarms, parameters, locks, serverless, cost)}
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")

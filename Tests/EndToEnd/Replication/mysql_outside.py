@@ -151,7 +151,7 @@ def running(place: Place) -> None:
             least = int(source.sql(count)[0][0]) + 20
             fleet.until("it replicates", lambda least=least: int(sql(place, count)[0][0]) > least)
             fail_over(place, *fault) if fault else restart(place)
-    # The filter for the tables of RDS must not hold back other statements.
+    # Ignoring the tables of RDS must not hold back other statements.
     statements = ["CREATE VIEW busy.v AS SELECT 7", "CREATE FUNCTION busy.f() RETURNS INT DETERMINISTIC RETURN 7"]
     if fleet.engine == "mariadb":
         statements += ["CREATE SEQUENCE busy.s", "ALTER SEQUENCE busy.s INCREMENT BY 7"]
@@ -175,6 +175,11 @@ def errors(place: Place) -> None:
     fail_over(place, "failover")
     source.sql("SET binlog_format = STATEMENT", "DELETE FROM mysql.rds_heartbeat2")
     catch_up(place, "faulty")
+    if fleet.engine == "mariadb":
+        beats = [f"INSERT INTO mysql.rds_heartbeat2 VALUES ({number})" for number in range(2, 6)]
+        source.sql("CREATE SEQUENCE faulty.s", "FLUSH BINARY LOGS", *beats, "ALTER SEQUENCE faulty.s INCREMENT BY 7")
+        catch_up(place, "faulty")
+        equal(sql(place, "SELECT increment FROM faulty.s"), [["7"]])
     failure = f"replication from 127.0.0.1:{source.port} has failed: a transaction"
     expect(failure not in place.said("up"), "a change of a table of RDS was reported as a failure")
     contains(refusal(place, SKIP), "has not failed")
