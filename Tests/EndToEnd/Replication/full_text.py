@@ -19,7 +19,7 @@ from support.sessions import session, sql
 
 Query = Callable[..., list[list[str]]]
 # The newest row of `late` is deleted only after the operation. `emptied` and `guarded` have to be rebuilt.
-TABLES = ("plain", "`näme-x`", "late", "emptied", "guarded")
+TABLES = ("plain", "`näme-x`", "late", "emptied", "guarded", "altered")
 NUMBERS = itertools.count(10)
 
 
@@ -52,6 +52,9 @@ def insert_and_search(fleet: Fleet, after: str, tables: tuple[str, ...], writer:
         rows = [next(NUMBERS) for _ in range(3)]
         word = f"word{rows[0]}"
         writer(f"DELETE FROM main.{table} WHERE id < 10")
+        if table == "altered":
+            writer("ALTER TABLE main.altered RENAME COLUMN id TO n")
+            writer("ALTER TABLE main.altered RENAME COLUMN n TO id")
         writer(f"INSERT INTO main.{table} VALUES " + ", ".join(f"({row}, '{word}')" for row in rows))
         for number, server in enumerate((writer, *readers)):
             has_rows = f"SELECT id FROM main.{table} WHERE id = {rows[0]}"
@@ -121,15 +124,12 @@ def operations(fleet: Fleet) -> None:
 
 def open_transaction(fleet: Fleet) -> None:
     """A planned failover keeps a row whose transaction was open while InnoDB stored the index."""
-    place = start(
-        fleet.place("main"), "--engine", fleet.engine, "--replication", "single", "--parameter",
-        "innodb_ft_cache_size=1600000",
-    )  # fmt: skip
+    place = create(fleet, ())
     sql(place, "CREATE TABLE t (id SERIAL, body TEXT, FULLTEXT (body))")
     with contextlib.closing(session(place)) as line:
         line.run("BEGIN")
         line.run("INSERT INTO t (body) VALUES ('slowly')")
-        for batch in range(20):
+        for batch in range(60):
             words = " ".join(f"word{batch}x{number}" for number in range(1000))
             sql(place, f"INSERT INTO t (body) VALUES ('{words}')")
         fleet.until("the index is stored", lambda: is_stored(place))

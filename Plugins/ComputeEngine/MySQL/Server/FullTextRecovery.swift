@@ -9,19 +9,24 @@
   struct FullTextRecovery {
     /// The view with the tables that could not be repaired; it exists only if there are any.
     static let failuresView: String = "mysql.rds_borealis_unrepaired"
+    private static let smallBytes: Int = 8 << 20
     private static let name: String = "VARCHAR(1000) CHARACTER SET utf8mb3 COLLATE utf8mb3_bin"
 
     let flavor: MySQLFlavor
     /// Whether the repair has to outlast this server, because the next one does not run these statements.
     let isLasting: Bool
+    let isReader: Bool
+    /// The user's parameter `time_zone`, under which a rebuild has to compute generated columns.
+    let timeZone: String?
 
     /// The lines for the startup script.
     var script: String {
       let first: String =
-        "SET NAMES utf8mb4, sql_big_selects = 1, lock_wait_timeout = 10, innodb_lock_wait_timeout = 10;\n"
+        "SET NAMES utf8mb4, sql_big_selects = 1, lock_wait_timeout = 3, innodb_lock_wait_timeout = 3;\n"
       guard flavor == .mysql else { return first + "BEGIN NOT ATOMIC \(body) END;\n" }
       let procedure: String = "mysql.rds_borealis_full_text"
       return first + """
+        SET information_schema_stats_expiry = 0;
         DROP PROCEDURE IF EXISTS \(procedure);
         DELIMITER $$
         CREATE PROCEDURE \(procedure)() SQL SECURITY INVOKER BEGIN \(body) END$$
@@ -110,7 +115,8 @@
     private var skipping: String {
       let column: String = Self.quoted("own_column")
       return """
-        IF gap > 0 AND NOT EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema = own_schema \
+        IF gap > 0 AND \(prefersRebuild) IS NOT TRUE \
+        AND NOT EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema = own_schema \
         AND event_object_table = own_name AND event_manipulation = 'UPDATE' AND action_timing = 'BEFORE' \
         AND LOCATE(LOWER(own_column), LOWER(action_statement))) THEN \
         BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; \
@@ -121,12 +127,21 @@
         ROLLBACK AND NO CHAIN NO RELEASE; END IF;\u{20}
         """
     }
+    /// Has a MySQL writer rebuild a small table instead, because it forgets skipped IDs at some kinds of `ALTER TABLE`.
+    private var prefersRebuild: String {
+      guard flavor == .mysql, !isReader else { return "FALSE" }
+      return """
+        (SELECT data_length <= \(Self.smallBytes) FROM information_schema.tables \
+        WHERE table_schema = own_schema AND table_name = own_name)
+        """
+    }
     /// Rebuilds the table with the stopwords that its indexes have, which empties the list of deleted IDs.
     private var rebuild: String {
       """
       IF gap > 0 THEN SET @stopwords = NULLIF(\(Self.setting("stopword_table_name")), ''); \
       SET @has_stopwords = \(Self.setting("use_stopword")) <> '0'; \
       SET innodb_ft_enable_stopword = @has_stopwords, innodb_ft_user_stopword_table = NULL; \
+      \(timeZone.map { "SET time_zone = \(BoundStatement.quoted($0)); " } ?? "")\
       IF @stopwords IS NOT NULL THEN SET innodb_ft_user_stopword_table = @stopwords; END IF; \
       \(Self.run("CONCAT('ALTER TABLE ', target, ' FORCE')"))END IF;\u{20}
       """

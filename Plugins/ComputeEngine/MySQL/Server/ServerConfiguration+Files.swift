@@ -31,7 +31,8 @@
       // MariaDB tells the access library of a login only after `log_output` has been set, even with the same value.
       let first = ["SET sql_mode = '', sql_log_bin = 0", "SET GLOBAL log_output = 'FILE'"]
       let script = first + accounts.ownStatements + accounts.masterReset
-      let recovery: FullTextRecovery = FullTextRecovery(flavor: settings.flavor, isLasting: isLastServer)
+      let recovery: FullTextRecovery = FullTextRecovery(
+        flavor: settings.flavor, isLasting: isLastServer, isReader: settings.isReader, timeZone: parameters["time_zone"])
       for (path, text) in [
         (
           file,
