@@ -12,6 +12,7 @@
 #   mysql9    MySQL 9.6, where Borealis does not look unless a test asks for it
 #   mariadb   the MariaDB server and client
 #   ceph-manager  the Ceph daemon that reports free space
+#   btrfs     the tools of a file system whose quotas `df` does not show
 #   sysbench  the load generator of the MySQL benchmarks
 #   keepalived  the virtual router of a service's clients
 #   patroni   the baseline of the failover benchmark, and the source of a standby cluster
@@ -535,6 +536,7 @@ for group in "$@"; do
   keepalived) program keepalived keepalived ;;
   stress) program fio fio; program stress-ng stress-ng ;;
   patroni) program patroni patroni; /usr/bin/python3 -c 'import etcd' 2>/dev/null || packages+=(python3-etcd) ;;
+  btrfs) program mkfs.btrfs btrfs-progs ;;
   sysbench) program sysbench sysbench ;;
   *)
     echo "install-dependencies.sh: there is no group '$group'" >&2

@@ -33,6 +33,7 @@ DIGESTS = {
     "sqlite": "SELECT count(*) || '-' || sum(g) || '-' || sum(id * unicode(hex(substr(b, 500, 1)))) FROM a",
     "postgresql": "SELECT count(*) || '-' || sum(g) || '-' || sum(hashtext(b)) FROM a",
 }
+SNAPSHOTS = "DBClusterSnapshots"
 SHOP = {"DBClusterIdentifier": "shop"}
 
 
@@ -299,6 +300,23 @@ def stopped_in_service(trial: Trial) -> None:
         equal(restore_snapshot(service, "before", "new").sql(DIGESTS[trial.engine]), trial.digest)
 
 
+def vanished_in_service(trial: Trial) -> None:
+    """The service puts back the entry of a snapshot, but not of one that release 0.6.0 has deleted."""
+    with trial.service() as service:
+        for name in ("kept", "deleted"):
+            take_snapshot(service, "shop", name)
+        (kept,) = (name for name in trial.backup.names("snapshots") if "/kept-" in name)
+        (receipt,) = (name for name in trial.backup.names("receipts") if "/deleted-" in name)
+        contents = trial.backup.read(receipt)
+        service.rds.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="deleted")
+        wait_until("the snapshot is deleted", lambda: len(service.rds.describe_db_cluster_snapshots()[SNAPSHOTS]) == 1)
+        trial.backup.write(receipt, contents)
+        trial.backup.delete(kept)
+        wait_until("the loss is reported", lambda: "snapshot kept had vanished" in str(service.events()))
+        wait_until("the receipt is removed", lambda: receipt not in trial.backup.names("receipts"))
+        equal(trial.backup.names("snapshots"), [kept])
+
+
 def period_in_service(trial: Trial) -> None:
     """The snapshot of a deleted cluster keeps the cluster's period, until a tag of its own replaces that."""
     with trial.service() as service:
@@ -340,7 +358,8 @@ def final_snapshot(trial: Trial) -> None:
 
 def main() -> None:
     usual = (backtrack, scrub, period, repair, remembered, replace)
-    known = {one.__name__: one for one in (*usual, stopped_in_service, period_in_service, final_snapshot)}
+    in_service = (stopped_in_service, vanished_in_service, period_in_service, final_snapshot)
+    known = {one.__name__: one for one in (*usual, *in_service)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=os.path.realpath)
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}; by default, those without a service")

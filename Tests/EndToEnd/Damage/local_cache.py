@@ -244,6 +244,29 @@ def full_disk(work: Workspace) -> None:
     shop.warm()
 
 
+def quota(work: Workspace) -> None:
+    """The cache gives way to commits before any backup does, under a limit that `df` does not show."""
+    run("truncate", "--size", "8G", "image")
+    run("mkfs.btrfs", "-q", "image")
+    Path(NAME).mkdir()
+    run("mount", "-o", "loop", "image", NAME)
+    work.mounts.append(str(work.path / NAME))
+    shop = Shop(work, "postgresql", "--replication", "single", has_reader=False)
+    wait_until("the cache is large", lambda: shop.audit() or allocated(shop.pid) > 40 * MIB, patience=PATIENCE)
+    work.tool("backups", "commits", NAME)
+    run("btrfs", "quota", "enable", NAME)
+    run("btrfs", "quota", "rescan", "-W", NAME)
+    run("sync", "--file-system", NAME)
+    used = int(work.run("btrfs", "qgroup", "show", "--raw", NAME).stdout.splitlines()[-1].split()[1])
+    run("btrfs", "qgroup", "limit", used + MIB, NAME)
+    work.sql(NAME, "CREATE TABLE more AS SELECT * FROM t LIMIT 3000")
+    work.tool("backups", "commits", NAME)
+    wait_until("the cache is empty", lambda: allocated(shop.pid) == 0, patience=PATIENCE)
+    expect("givenUpBefore" not in work.backup(NAME), "backups were given up")
+    run("btrfs", "qgroup", "limit", "none", NAME)
+    shop.audit()
+
+
 def setting(work: Workspace) -> None:
     place = work.path / "disk"
     contains(work.tool("up", NAME, "--set", f"localCache={place}", code=1), "existing, writable directory")
@@ -295,4 +318,4 @@ if __name__ == "__main__":
     if "BOREALIS_HAS_NAMESPACE" not in os.environ:
         os.execvpe("unshare", ["unshare", "--mount", *sys.argv], os.environ | {"BOREALIS_HAS_NAMESPACE": "1"})
     limit_memory()
-    run_scenarios(postgresql, mysql, encrypted, full_disk, setting, service, setup=Workspace)
+    run_scenarios(postgresql, mysql, encrypted, full_disk, quota, setting, service, setup=Workspace)

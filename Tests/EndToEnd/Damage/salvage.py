@@ -169,7 +169,7 @@ def newer_backup(fleet: Fleet) -> None:
 
 
 def clone(fleet: Fleet) -> None:
-    """The pages that a clone inherits are copied, also from a backup that has moved."""
+    """The pages that a clone inherits are copied, also from a backup that has moved and that it does not keep."""
     original, place = start(fleet), fleet.place("clone")
     original.ask("clone", place.directory, "--readers", "0", *NO_BACKUP)
     original.stop()
@@ -177,6 +177,7 @@ def clone(fleet: Fleet) -> None:
     confirm(place)
     crash(place, keeping={"n2"})
     moved = Path(original.directory, "backup").rename(f"{fleet.work}/moved")
+    shutil.rmtree(Path(place.directory, "backup/sources"))
     contains(place.ask("salvage", f"{fleet.work}/new", fails=True), "--backup-source")
     expect(not Path(fleet.work, "new").exists(), "a failed attempt has left files")
     new, _ = salvage(place, "--backup-source", str(moved))

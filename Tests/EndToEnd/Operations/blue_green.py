@@ -114,7 +114,7 @@ def switches(binary: str) -> None:
         green.ask("blue-green finish")
         sql(green, "ALTER TABLE ledger ADD extra int")
         equal(sql(green, "SELECT count(*) FROM pg_replication_slots"), "0")
-        green.ask("detach")
+        expect("dependsOn" not in green.status()["backup"], "production still needs the backup of the standby")
         sql(blue, "INSERT INTO ledger VALUES (-1)", fails=True)
 
 

@@ -6,9 +6,10 @@ import re
 import shutil
 import signal
 import sys
+import tempfile
 from pathlib import Path
 
-from support.checks import contains, expect
+from support.checks import contains, equal, expect
 from support.directory import Workspace
 from support.waiting import wait_until
 
@@ -89,12 +90,13 @@ def clones(work: Workspace) -> None:
     work.tool("backups", "verify", "place", "--rehearse")
     expect(work.at("place", "latest", ROWS) == "2" == work.sql("far", ROWS), "the clone needs its source")
 
+    # Release 0.6.0 has left a clone no objects of its source.
+    shutil.rmtree("near/backup/sources")
     contains(work.tool("up", "near", code=1), "--backup-source")
     work.up("near", "--backup-source", "moved")
     add_row(work, "near")
-    contains(work.tool("status", "near"), "this backup depends on")
-    contains(work.tool("backups", "near"), "cannot be restored without it")
-    expect(work.at("near/backup", "latest", ROWS, "--backup-source", "moved") == "2", "the moved source is not found")
+    wait_until("the source is kept", lambda: "dependsOn" not in work.backup("near"))
+    expect(work.at("near/backup", "latest", ROWS) == "2", "the kept source is not found")
     work.tool("detach", "near", "--no-wait")
     work.stop("near", signal.SIGKILL)
     work.up("near")
@@ -103,6 +105,49 @@ def clones(work: Workspace) -> None:
     shutil.rmtree("moved")
     expect(work.at("near", "latest", "SELECT sum(length(v)) FROM t") == "300001", "the backup needs its source")
     expect(work.sql("near", "PRAGMA integrity_check") == "ok", "the detached clone is damaged")
+
+
+def orphans(work: Workspace) -> None:
+    """Clones and restores, with their own rows and snapshots, survive the deletion of their source's directory."""
+    key = f"file:{work.path}/key"
+    work.tool("key", "create", f"{work.path}/key")
+    shop(work, "parent", "--key", key)
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as other_disk:
+        for command, name in (("clone", "running"), ("clone", f"{other_disk}/copied"), ("restore", "unstarted")):
+            work.tool(command, "parent", name, *SMALL)
+        work.up("running")
+        add_row(work, "running")
+        work.tool("snapshot", "running", "keep")
+        work.stop("parent")
+        shutil.rmtree("parent")
+        size = "SELECT sum(length(hex(v))) FROM t"
+        for name, wanted in (("running", "600002"), (f"{other_disk}/copied", "600000"), ("unstarted", "600000")):
+            equal(work.sql(name, size), wanted)
+    contains(work.tool("backups", "verify", "running"), "intact")
+    work.stop("running")
+    work.tool("restore", "running/backup", "again", "--to", "snapshot:keep", "--key", key, *SMALL)
+    shutil.rmtree("running")
+    equal(work.sql("again", size), "600002")
+    expect(not Path("parent").exists(), "the source's directory was created again")
+
+
+def vanished(work: Workspace) -> None:
+    """A snapshot whose entry vanishes is reported, can still be read, and is repaired."""
+    shop(work, "a")
+    add_row(work, "a")
+    (entry,) = Path("a/backup").glob("*/snapshots/first")
+    entry.unlink()
+    message = "the entry of snapshot 'first' has vanished"
+    contains(work.tool("backups", "verify", "a", code=1), message)
+    contains(work.tool("check", "a", code=2), "backup-damaged", message)
+    work.stop("a")
+    contains(work.tool("check", "a", code=2), message)
+    equal(work.at("a", "snapshot:first", ROWS), "1")
+    work.up("a")
+    contains(work.tool("backups", "repair", "a"), "was written again", "is intact")
+    entry.unlink()
+    work.tool("snapshot", "delete", "a", "first")
+    contains(work.tool("backups", "verify", "a"), "intact")
 
 
 def interrupted(work: Workspace) -> None:
@@ -141,7 +186,7 @@ def mistake(work: Workspace) -> None:
 
 
 def main() -> None:
-    for case in (gaps, namesakes, clones, interrupted, mistake):
+    for case in (gaps, namesakes, clones, orphans, vanished, interrupted, mistake):
         if case.__name__ in sys.argv[2:] or not sys.argv[2:]:
             with Workspace(BINARY) as work:
                 case(work)

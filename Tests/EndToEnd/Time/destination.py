@@ -89,7 +89,7 @@ def emptied(shop: Shop) -> None:
     shop.insert()
     shop.wait_until_archived()
     before = time.time_ns()
-    for entry in shop.destination.iterdir():
+    for entry in shop.destination.glob("[!.]*"):
         shutil.rmtree(entry)
     until("the loss is reported", lambda: shop.has_event("are missing or unreadable"))
     print(f"emptied: reported after {(time.time_ns() - before) // 10**9} s")

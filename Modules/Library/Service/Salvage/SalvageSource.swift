@@ -143,7 +143,8 @@ package struct SalvageSource {
   func open(_ inheritance: Inheritance, movedTo sources: [BackupDestination]) throws -> PastVolume {
     let keyring: Keyring = try KeyName.keyring(nil, others: keyNames)
     let own: BackupDestination = try (file?.backup(in: directory).place ?? .beside(directory)).using(keyring)
-    let known: [BackupDestination] = [own] + sources + (file?.sourceDestinations(in: directory) ?? []) + [.ofAnyKind]
+    let saved: [BackupDestination] = file?.sourceDestinations(in: directory) ?? []
+    let known: [BackupDestination] = [own] + sources + saved + [.beside(directory), .ofAnyKind]
     let places: KnownPlaces = KnownPlaces(known.map { $0.using(keyring) })
     let origin: VolumeOrigin = try VolumeOrigin(decoding: inheritance.origin)
     return try wait { try await places.open(origin, own: own) }
