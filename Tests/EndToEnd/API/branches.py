@@ -2,24 +2,21 @@
 """Creates branches of all engines, and checks what they lose, when they open and when they expire."""
 
 import contextlib
-import os
 import signal
 import socket
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from pathlib import Path
-from unittest.mock import patch
 
-from support.branches import TAG, branch, client_environment, create_branch, parse_uri
+from support.branches import TAG, branch, client_environment, create_branch, create_group, parse_uri, without_mysql
 from support.checks import contains, equal, expect
 from support.credentials import REGION
 from support.login import MYSQL, POSTGRESQL, Login
 from support.machines import Fleet, isolate
 from support.scenarios import run_scenarios
 from support.service import Service, open_copy, refused
-from support.system import family, run, send
+from support.system import family, send
 from support.waiting import wait_until
 
 COUNT, APP = "SELECT count(*) FROM items", {"user": "app", "password": "app-Password-1"}
@@ -27,17 +24,6 @@ ITEMS = "CREATE TABLE items (n int PRIMARY KEY); INSERT INTO items VALUES (1), (
 LOST = ("pg_user_mappings", "pg_subscription", "pg_replication_slots", "cron.job", "pg_prepared_xacts")
 LEFT = "SELECT " + ", ".join(f"(SELECT count(*) FROM {table})" for table in LOST)
 LAUNCHERS = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_cron scheduler'"
-
-
-def create_group(service: Service, engine: str, values: dict[str, str]) -> dict[str, str]:
-    group = {"DBClusterParameterGroupName": "tuned"}
-    version = {"EngineVersion": "15"} if engine == POSTGRESQL else {}
-    found = service.rds.describe_db_engine_versions(Engine=engine, **version)["DBEngineVersions"][0]
-    family_name = found["DBParameterGroupFamily"]
-    service.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=family_name, Description="-")
-    changes = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
-    service.rds.modify_db_cluster_parameter_group(**group, Parameters=changes)
-    return group | version
 
 
 def create_parent(service: Service) -> Login:
@@ -172,11 +158,7 @@ def mysql(binary: str) -> None:
 
 
 def mariadb(binary: str) -> None:
-    # A service prefers MySQL. The mounts belong to this script's own namespace.
-    with contextlib.ExitStack() as stack, patch.dict(os.environ, PATH="/usr/local/bin:/usr/bin:/bin:/usr/sbin"):
-        for folder in Path("/opt").glob("mysql*"):
-            run("mount", "-t", "tmpfs", "none", folder)
-            stack.callback(run, "umount", folder)
+    with without_mysql():
         mysql(binary)
 
 

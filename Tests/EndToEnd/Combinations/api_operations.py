@@ -292,11 +292,10 @@ def managed_password(d: API, number: int) -> None:
         ]
 
     modify(d, {}, ManageMasterUserPassword=True)
-    # A rotation leaves the previous password valid for an hour.
     d.change_password(d.eventually(secret), is_old_one_retired=False)
     d.call("secretsmanager", "rotate_secret", region, SecretId=d.settle()["MasterUserSecret"]["SecretArn"])
     d.eventually(lambda: require(secret() != d.password, "a rotation publishes a new password", "it has not changed"))
-    d.change_password(secret(), is_old_one_retired=False)
+    d.change_password(secret())
     d.eventually(lambda: query(d.master(), "SELECT 1"), "the current password works")
     password = f"pass'\\Word-{next(d.writers.numbers)}"
     modify(d, {}, ManageMasterUserPassword=False, MasterUserPassword=password)

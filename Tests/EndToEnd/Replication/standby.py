@@ -268,9 +268,9 @@ def partners(space: Workspace) -> None:
             (space.sql("restored", workers), space.sql("restored", "SELECT subenabled FROM pg_subscription")),
             ("0", "0"),
         )
-        space.tool("parameters", "restored", "reset", "max_worker_processes")
+        space.tool("parameters", "restored", "reset", "borealis.scheduled_jobs")
         space.tool("reboot", "restored", "demo-1")
-        equal(space.sql("restored", "SHOW max_worker_processes"), "8")
+        equal(space.sql("restored", "SELECT current_setting('borealis.scheduled_jobs', true) IS NULL"), "1")
         space.stop("restored")
         source.stop("fast")
         publisher.sql("INSERT INTO feed VALUES (2)")

@@ -184,9 +184,9 @@ def passwords(binary: str, engine: str) -> None:
                 )
             else:
                 secrets.rotate_secret(SecretId=arn, RotationRules={"ScheduleExpression": "rate(30 days)"})
-            while (latest := current()) == before:
-                equal(errors(before), [None, None])
-            equal(errors(latest) + errors(before), [None] * 4)
+            wait_until("the secret has a new version", lambda old=before: current() != old, 0.05)
+            expect(errors(before)[0], "the writer accepts the previous password")
+            wait_until("the reader has the rotation", lambda: errors(current()) == [None, None])
             service.wait("shop")
         expect(all(errors(first)) and secrets.describe_secret(SecretId=arn)["RotationEnabled"], "the first one works")
         service.rds.backtrack_db_cluster(DBClusterIdentifier="shop", BacktrackTo=earlier)

@@ -135,7 +135,7 @@ def rotations(binary: str, engine: str) -> None:
         with caching_clients(engine, [shop]) as refresh:
             for number in range(ROTATIONS):
                 before = password()
-                shop.ask("secrets rotate")
+                shop.ask("secrets rotate", "--overlap", "1h")
                 if number % 4 == 1:
                     shop.ask("failover")
                     settle(shop)
@@ -162,6 +162,62 @@ def rotations(binary: str, engine: str) -> None:
         fleet.until("the schedule has rotated the password", lambda: password() != before)
         shop.ask("secrets rotate", "--every", "off")
         expect(works(password()) and "nextPasswordRotation" not in shop.status()["security"], shop.ask("status"))
+
+
+def change_by_sql(place: Place, engine: str, password: str) -> str:
+    clause = "PASSWORD" if engine == "postgresql" else "IDENTIFIED BY"
+    sql(place, f"ALTER USER {SUPERUSERS[engine]} {clause} '{password}'")
+    return password
+
+
+def rotate(place: Place, *options: str) -> str:
+    place.ask("secrets rotate", *options)
+    return place.ask("secrets password").strip()
+
+
+def replaced(binary: str, engine: str) -> None:
+    """A replaced password stops working at once, and neither a new writer nor the end of an overlap sets it again."""
+    with Fleet(binary, engine) as fleet:
+        shop = start(fleet.place("shop"), "--engine", engine, *SINGLE)
+
+        def accepted(*passwords: str, at: str = "cluster") -> list[bool]:
+            errors = [client(engine, address(shop, at), SUPERUSERS[engine], one) for one in passwords]
+            expect(all(error is None or is_denied(error) for error in errors), errors)
+            return [error is None for error in errors]
+
+        known = [shop.ask("secrets password").strip(), rotate(shop)]
+        equal(accepted(*known) + accepted(*known, at="reader"), [False, True] * 2)
+        known = [rotate(shop, "--every", "1d", "--overlap", "2h"), rotate(shop)]
+        equal(accepted(*known), [False, True])
+
+        known = [known[1], rotate(shop, "--overlap", "15s"), change_by_sql(shop, engine, "Changed-by-SQL-1")]
+        shop.ask("failover")
+        fleet.until("the overlap has ended", lambda: "previousPasswordExpires" not in settle(shop)["security"])
+        equal(accepted(*known), [False, False, True])
+
+        # A host that was down can still have the pending password of a rotation that has ended long ago.
+        pending = Path(shop.directory, engine, "demo/secrets/superuser-password-pending")
+        pending.write_text(known[1])
+        fleet.until("the pending password is gone", lambda: not pending.exists())
+        equal(accepted(*known), [False, False, True])
+
+
+def lost_rotation(binary: str, engine: str) -> None:
+    """A Region that has the secrets of a rotation, but not its commit, does not admit the replaced password."""
+    with Fleet(binary, engine) as fleet:
+        east, west, link = fleet.place("east"), fleet.place("west"), f"127.0.0.1:{free_port()}"
+        start(east, "--engine", engine, *SINGLE, "--readers", "0", "--region", "east", "--listen", link)
+        start(west, "--follow", link, "--listen", f"127.0.0.1:{free_port()}", *SINGLE, "--readers", "0")
+        west.stop()
+        old, new = east.ask("secrets password").strip(), rotate(east)
+        east.stop()
+        for name in "superuser-password", "password-rotation":
+            (source,), (target,) = (Path(one.directory, engine).glob("*/secrets") for one in (east, west))
+            (target / name).write_text((source / name).read_text())
+        west.up().ask("global failover", "--allow-data-loss")
+        user = SUPERUSERS[engine]
+        fleet.until("the new password works", lambda: client(engine, address(west), user, new) is None)
+        expect(is_denied(client(engine, address(west), user, old)), "the replaced password has returned")
 
 
 @contextlib.contextmanager
@@ -218,8 +274,7 @@ def rewinds(binary: str, engine: str) -> None:
             check(shop, current)
 
         # The stored password is out of date after this change, and must not return either.
-        by_sql = "Changed-by-SQL-1"
-        sql(shop, f"ALTER USER {user} {'PASSWORD' if engine == 'postgresql' else 'IDENTIFIED BY'} '{by_sql}'")
+        by_sql = change_by_sql(shop, engine, "Changed-by-SQL-1")
         command = [binary, "backtrack", shop.directory, "--to", "snapshot:first", "--yes"]
         writer = Path(shop.directory, engine, "demo/demo-1/log")
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as backtrack:
@@ -261,7 +316,7 @@ def hosts(binary: str) -> None:
         sql(writer, "CREATE USER app IN ROLE rds_iam")
         with caching_clients("postgresql", fleet.machines) as refresh:
             for number in range(ROTATIONS):
-                fleet.machines[number % 3].ask("secrets rotate")
+                fleet.machines[number % 3].ask("secrets rotate", "--overlap", "1h")
                 if number % 4 == 1:
                     fleet.machines[0].ask("failover")
                     fleet.writer()
@@ -280,7 +335,8 @@ def hosts(binary: str) -> None:
         writer = fleet.whole()
         others, before = fleet.others(writer), writer.ask("secrets password").strip()
         pending = [Path(one.directory, "postgresql/orders/secrets/superuser-password-pending") for one in others]
-        with subprocess.Popen([binary, "secrets", "rotate", writer.directory], stderr=subprocess.DEVNULL) as rotating:
+        command = [binary, "secrets", "rotate", writer.directory, "--overlap", "1h"]
+        with subprocess.Popen(command, stderr=subprocess.DEVNULL) as rotating:
             while not all(path.exists() for path in pending) and rotating.poll() is None:
                 time.sleep(0.005)
             time.sleep(0.6)
@@ -344,7 +400,7 @@ def for_engine(scenario: Callable[[str, str], None], engine: str) -> Callable[[s
 
 
 if __name__ == "__main__":
-    for_each_engine = (tokens, rotations, rewinds, allow_list)
+    for_each_engine = (tokens, rotations, replaced, lost_rotation, rewinds, allow_list)
     run_scenarios(
         *(for_engine(one, engine) for engine in SUPERUSERS for one in for_each_engine), hosts, setup=without_account
     )

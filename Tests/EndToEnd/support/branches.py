@@ -1,12 +1,18 @@
 """`borealis branch`, as a client of a service runs it."""
 
+import contextlib
+import os
 import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import patch
 from urllib.parse import unquote, urlsplit
 
 from support.checks import equal, expect
 from support.credentials import REGION
 from support.login import MYSQL, POSTGRESQL, Login
 from support.service import Service
+from support.system import run
 
 TAG = "borealis:branch"
 PATIENCE = 660
@@ -42,3 +48,24 @@ def parse_uri(text: str) -> Login:
 
 def create_branch(service: Service, parent: str, name: str, *options: str) -> Login:
     return parse_uri(branch(service, "create", parent, name, *options).stdout)
+
+
+def create_group(service: Service, engine: str, values: dict[str, str]) -> dict[str, str]:
+    group = {"DBClusterParameterGroupName": "tuned"}
+    version = {"EngineVersion": "15"} if engine == POSTGRESQL else {}
+    found = service.rds.describe_db_engine_versions(Engine=engine, **version)["DBEngineVersions"][0]
+    family_name = found["DBParameterGroupFamily"]
+    service.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=family_name, Description="-")
+    changes = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
+    service.rds.modify_db_cluster_parameter_group(**group, Parameters=changes)
+    return group | version
+
+
+@contextlib.contextmanager
+def without_mysql() -> Iterator[None]:
+    """Makes a service use MariaDB, although it prefers MySQL. The script must have its own mount namespace."""
+    with contextlib.ExitStack() as stack, patch.dict(os.environ, PATH="/usr/local/bin:/usr/bin:/bin:/usr/sbin"):
+        for folder in Path("/opt").glob("mysql*"):
+            run("mount", "-t", "tmpfs", "none", folder)
+            stack.callback(run, "umount", folder)
+        yield

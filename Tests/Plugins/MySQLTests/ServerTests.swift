@@ -63,6 +63,27 @@
       }
     }
 
+    @Suite struct QuietCopyTests {
+      @Test(arguments: [MySQLFlavor.mysql, .mariadb])
+      func aCloneRunsEventsOnlyOnRequest(flavor: MySQLFlavor) async throws {
+        try await withEngine(flavor) { engine in
+          try engine.parameters.set(["event_scheduler": "ON"])
+          var configuration: ClusterConfiguration = ClusterConfiguration("orders") { Engine(engine) }
+          configuration.healthChecks.timeoutMilliseconds = 20_000
+          let states: [String] = try await Cluster.with(configuration) { original in
+            var states: [String] = []
+            for copy in [ClusterConfiguration("quiet"), ClusterConfiguration("live") { LiveCopy() }] {
+              let clone: Cluster = try await original.clone(copy)
+              states.append(try await clone.writer.rows("SELECT @@event_scheduler")[0].get(0))
+              await clone.stop()
+            }
+            return states
+          }
+          #expect(states == ["OFF", "ON"])
+        }
+      }
+    }
+
     @Suite struct MySQLConformanceTests {
       @Test(arguments: ComputeEngineConformance.checks)
       func conforms(check: ComputeEngineConformance.Check) async throws {
