@@ -221,7 +221,7 @@ extension PostgreSQLTests {
           create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(5); return null; end';
           create constraint trigger slow after insert on t deferrable initially deferred for each row execute function slow()
           """)
-        let second = try await SessionThread.connect(server.ownTarget(), instance: "writer") { server.terminate() }
+        let second = try await SessionThread.connect(server.ownTarget(), instance: "writer") { _ in server.terminate() }
         let unknown = await #expect(throws: SQLError.self) {
           try await second.perform { session in
             try session.transaction(.write) { _ = try $0.execute("insert into t values (2)") }
