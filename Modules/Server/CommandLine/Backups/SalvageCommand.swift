@@ -73,6 +73,9 @@ struct SalvageCommand: ParsableCommand {
         + "\(source.nodes.map(\.description).joined(separator: ", ")); start it with "
         + "`borealis up \(ShellWord.quoted(path))`")
     for line in findings(state, source, archived) { print(line) }
+    for original in DirectoryIdentity.originals(of: directory) {
+      print("Only a copy was salvaged, so the original in \(original) can still start.")
+    }
     if file.engineKind.isServer { print("Its first start ends any replication with outside servers.") }
     try NewClusterReport.print(file, in: path, original: definition, isReplacement: false)
   }
