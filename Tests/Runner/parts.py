@@ -335,6 +335,10 @@ PARTS = [
     Part("s3-settings", LONG, 30, 900, 'Tests/EndToEnd/Destinations/run.py "$BOREALIS" credentials stores'),
     Part("late-mounts", LONG, 20, 900,
          'unshare --mount Tests/EndToEnd/Destinations/run.py "$BOREALIS" backup_disk data_disk', needs_root=True),
+    Part("identity", PRODUCT, 15, 900, 'Tests/EndToEnd/Time/identity.py "$BOREALIS" linked_zones older_state'),
+    Part("identity-long", LONG, 120, 1200,
+         'Tests/EndToEnd/Time/identity.py "$BOREALIS" outside_backup encrypted_server moved_by_copying service '
+         "restore_of_older_state replaced replaced_elsewhere salvaged"),
     Part("backup-commands", LONG, 40, 900, 'Tests/EndToEnd/Time/commands.py "$BOREALIS"'),
     Part("export", LONG, 90, 1200, scripts("Time", export="sqlite postgresql", one_table="postgresql"),
          needs=("aws",)),

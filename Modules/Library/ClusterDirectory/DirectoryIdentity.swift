@@ -1,7 +1,7 @@
 import BorealisSystem
 import Foundation
 
-/// The file `identity.json`, which tells the directory of a cluster or a service from its copies.
+/// The file `identity.json`, which tells the directory of a cluster from its copies.
 ///
 /// A copy has the same `id` and `path` as its original. Each zone or node that is a symbolic link has the file too, so
 /// that it leads to the directory that has used it last. Release 0.6.0 ignores the file. All calls block.
@@ -47,7 +47,7 @@ package struct DirectoryIdentity: Codable, Hashable, Sendable {
     guard let identity = load(from: directory) else { return }
     for link in links(in: directory) { try? identity.save(in: "\(directory)/\(link)") }
   }
-  /// Returns the other directories that still are the cluster or the service from which this one was copied.
+  /// Returns the other directories that still are the cluster from which this one was copied.
   package static func originals(of directory: String) -> [String] {
     var found: [String] = []
     // The file in a zone may have been copied with it, so it counts only if the other directory uses the same zone.
@@ -94,14 +94,16 @@ package struct Succession: Codable, Hashable, Sendable {
   }
   package private(set) var format: Int = 1
   package let kind: Kind
-  /// The successor's directory, the name of an imported cluster, or the backup that has the later commits.
+  /// The successor's directory, the name of an imported cluster, or the destination that has the later commits.
   package let successor: String
-  /// The `DirectoryIdentity.id` of the successor, if that is a directory.
+  /// The `DirectoryIdentity.id` of a successor that is a directory, or the history that has the later commits.
   package var successorID: String?
   /// The time of the record in nanoseconds since 1970, which also identifies it.
   package let time: UInt64
   /// For a salvage, the last LSN in the backup at that time.
   package var lsn: UInt64?
+  /// The backup that has the later commits, as messages name it.
+  package var backupName: String { "backup \(successorID ?? "") in \(successor)" }
 
   package init(_ kind: Kind, by successor: String, at time: UInt64) {
     (self.kind, self.successor, self.time) = (kind, successor, time)

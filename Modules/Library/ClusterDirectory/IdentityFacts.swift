@@ -9,7 +9,7 @@ package struct IdentityFacts: Hashable, Sendable {
   package enum Use: Hashable, Sendable, CaseIterable {
     /// A user or a program starts the cluster.
     case start
-    /// A service starts itself or one of its clusters, or a unit starts an existing cluster.
+    /// A service starts one of its clusters, or a unit starts an existing cluster.
     case unattendedStart
     /// A command opens the volume of a stopped cluster.
     case volume
@@ -69,7 +69,7 @@ package struct IdentityFacts: Hashable, Sendable {
     case .start, .unattendedStart, .volume, .running: true
     // The other successors have backups of their own, so the former one still belongs to this directory.
     case .backup: kind == .claimed || kind == .outdated
-    // A restore from an outdated directory gets the later commits from the backup.
+    // A claimed directory is no longer the cluster that a successor would have to stop.
     case .succession: kind == .claimed
     }
   }
@@ -96,13 +96,17 @@ extension IdentityFacts.Refusal {
       case .salvaged: return "the cluster in \(directory) was salvaged at \(time) into \(name). \(undo)"
       case .claimed: return "the cluster in \(directory) was moved at \(time) to its copy in \(name). \(undo)"
       case .outdated:
-        let finding: String = "\(directory) is an older state of its cluster, because \(name) has later commits"
+        let finding: String =
+          "\(directory) is an older state of its cluster, because \(succession.backupName) has later commits"
         guard use != .backup else {
           return "\(finding). To change that backup, specify its destination instead of the directory"
         }
+        // The directory's settings and passwords are outdated too, so the restore names the destination.
+        let restore: String =
+          "`borealis restore \(ShellWord.quoted(name)) NEW_DIRECTORY --replace --backup \(succession.successorID ?? "")`"
         return "\(finding). If the cluster still exists elsewhere, make this directory a separate cluster with "
-          + "\(asCopy). Otherwise, get the later commits with `borealis restore \(word) NEW_DIRECTORY --replace`, or "
-          + "continue without them and with a new backup after \(asOriginal)"
+          + "\(asCopy). Otherwise, get the later commits with \(restore), or continue without them and with a new "
+          + "backup after \(asOriginal)"
       }
     }
   }

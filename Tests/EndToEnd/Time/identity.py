@@ -2,6 +2,8 @@
 """identity.py BINARY [SCENARIO...]: a copied, outdated or replaced directory never acts as its cluster."""
 
 import hashlib
+import re
+import shlex
 import shutil
 import signal
 import sys
@@ -135,7 +137,7 @@ def older_state(work: Workspace) -> None:
     shutil.rmtree("a")
     Path("old").rename("a")
     for _ in range(2):
-        expect_refused(work, "a", f"backup {history}", "has later commits", "borealis restore a NEW_DIRECTORY --replace")
+        expect_refused(work, "a", f"backup {history}", "has later commits")
     contains(work.tool("snapshot", "delete", "a", "monthly", code=1), "specify its destination")
 
     work.tool("down", "a")
@@ -157,7 +159,8 @@ def restore_of_older_state(work: Workspace) -> None:
         shutil.rmtree("a")
         Path("old").rename("a")
         expect_refused(work, "a", "has later commits")
-        work.tool("restore", "a", "new", "--replace")
+        (command,) = re.findall(r"`borealis (restore [^`]*)`", work.log("a"))
+        work.tool(*shlex.split(command.replace("NEW_DIRECTORY", "new")))
         equal(work.sql("new", ROWS), "2")
         for folder in ("a", "new", "place"):
             shutil.rmtree(folder)
@@ -205,25 +208,15 @@ def salvaged(work: Workspace) -> None:
     equal(work.sql("a", ROWS), "1")
 
 
-def copied_service(work: Workspace) -> None:
-    def serve(name: str) -> None:
-        work.launch(name, work.binary, "serve", name, "--port", "0")
-        wait_until(f"{name} serves", lambda: "accepts requests" in work.log(name), 0.1)
-
-    serve("rds")
+def service(work: Workspace) -> None:
+    work.launch("rds", work.binary, "serve", "rds", "--port", "0")
+    wait_until("the service runs", lambda: "accepts requests" in work.log("rds"), 0.1)
     contains(work.tool("up", "rds", code=1), "borealis serve rds")
     contains(work.tool("up", "rds/clusters/shop", code=1), "belongs to a service")
     expect(not Path("rds/clusters/shop").exists(), "the refused start has created a directory")
-    work.run("cp", "-a", "rds", "copy")
-    contains(work.tool("serve", "copy", "--port", "0", code=1), "is a copy of")
-    contains(work.tool("claim", "copy", "--as", "original", code=1), "runs the service")
-    work.stop("rds")
-    work.tool("claim", "copy", "--as", "original")
-    contains(work.tool("serve", "rds", "--port", "0", code=1), "was moved")
-    serve("copy")
 
 
 if __name__ == "__main__":
-    copies = (linked_zones, outside_backup, encrypted_server, moved_by_copying, copied_service)
+    copies = (linked_zones, outside_backup, encrypted_server, moved_by_copying, service)
     successors = (replaced, replaced_elsewhere, salvaged)
     run_scenarios(*copies, older_state, restore_of_older_state, *successors, setup=Workspace)

@@ -13,8 +13,12 @@ struct BackupWitness: Sendable {
   private let history: String
   private var sink: any BackupSink { place.unspooled.storedSink }
   private var prefix: String { "successors/\(history)-" }
-  /// The backup's name in messages.
-  var name: String { "backup \(history) in \(place.address)" }
+  /// The record that this history has commits which a directory lacks.
+  var outdating: Succession {
+    var succession: Succession = Succession(.outdated, by: place.location, at: SystemClock.wallClock)
+    succession.successorID = history
+    return succession
+  }
 
   init(_ history: BackupHistory) { (place, self.history) = (history.place, history.identifier) }
   /// Finds the history that the cluster in a directory has written last, or returns nil if there is none; blocks.

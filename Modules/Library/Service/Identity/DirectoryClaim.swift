@@ -16,19 +16,13 @@ package struct DirectoryClaim {
     rivals = originals + Predecessor.successors(of: directory).filter { !originals.contains($0) }
   }
 
-  /// Lets a cluster, or a service with its clusters, start in a directory, and returns what the user should know.
+  /// Lets a cluster start in a directory, and returns what the user should know.
   package static func makeOriginal(_ directory: String) throws -> [String] {
-    var directories: [String] = [directory]
-    if ServicePart(of: directory) == .root {
-      let all: [String] = Files.names(in: directory + "/clusters").sorted().map { "\(directory)/clusters/\($0)" }
-      // The service's claim says nothing about a cluster that was refused for a reason of its own.
-      directories = all.filter { !DirectoryClaim($0).rivals.isEmpty } + [directory]
-    } else {
-      _ = try ClusterFile.existing(in: directory)
-    }
-    let claims: [DirectoryClaim] = directories.map(DirectoryClaim.init)
-    try Predecessor.checkIsStopped(claims.flatMap(\.rivals))
-    return try claims.flatMap { claim in try claim.whileStopped { try claim.makeOriginal() } }
+    try IdentityGuard(directory).checkIsNotOfService(isUnattended: true)
+    _ = try ClusterFile.existing(in: directory)
+    let claim: DirectoryClaim = DirectoryClaim(directory)
+    try Predecessor.checkIsStopped(claim.rivals)
+    return try claim.whileStopped { try claim.makeOriginal() }
   }
   private func makeOriginal() throws -> [String] {
     var identity: DirectoryIdentity = DirectoryIdentity.load(from: directory) ?? DirectoryIdentity(of: directory)
@@ -57,7 +51,7 @@ package struct DirectoryClaim {
     if let outdated = ended.first(where: { $0.kind == .outdated }) {
       // The start then has no history to compare, and the archiver leaves the one that has later commits.
       try remove(BackupState.path(in: directory))
-      notes.append("The later commits and the snapshots stay in \(outdated.successor), and a new backup will begin.")
+      notes.append("The later commits and the snapshots stay in \(outdated.backupName), and a new backup will begin.")
     }
     identity.path = DirectoryIdentity.resolved(directory)
     if !ended.isEmpty { identity.revoked = (identity.revoked ?? []) + ended.map(\.time) }
@@ -148,8 +142,6 @@ package struct DirectoryClaim {
   }
   /// Runs `body` while no process can start the cluster; a unit that repeats its start holds the lock only briefly.
   private func whileStopped(_ body: () throws -> [String]) throws -> [String] {
-    guard ServicePart(of: directory) != .root else { return try body() }
-    try IdentityGuard(directory).checkIsNotOfService(isUnattended: true)
     try ClusterDirectory.prepare(directory)
     for _ in 0..<100 {
       if let lease = try ClusterLease.take(directory) { return try withExtendedLifetime(lease, body) }

@@ -111,7 +111,7 @@ package final class IdentityGuard: Sendable {
       return facts
     }
     guard let end, await witness.hasCommits(after: end) else { return facts }
-    facts.succession = Succession(.outdated, by: witness.name, at: SystemClock.wallClock)
+    facts.succession = witness.outdating
     return facts
   }
   private func error(_ facts: IdentityFacts, _ use: IdentityFacts.Use) -> ControlError? {

@@ -64,9 +64,6 @@ package struct Predecessor: Sendable {
   }
   static func checkIsStopped(_ directories: [String]) throws(ControlError) {
     for other in directories {
-      if let holder = ["/serve.lock", "/machine.lock"].compactMap({ ProcessTable.holder(ofLock: other + $0) }).first {
-        throw ControlError("\(holder) runs the service in \(other), so nothing was changed; stop it and its clusters")
-      }
       guard case .held = ClusterLease.state(of: other) else { continue }
       throw ControlError(
         "the cluster is running in \(other), so nothing was changed; stop it with `borealis down "

@@ -22,7 +22,7 @@ struct ClaimCommand: ParsableCommand {
       """)
   enum Role: String, ExpressibleByArgument, CaseIterable { case original, copy }
 
-  @Argument(help: "The directory of a cluster or a service.") var directory: String
+  @Argument(help: "The cluster directory.") var directory: String
   @Option(name: .customLong("as"), help: "What the directory is from now on.") var role: Role
 
   func run() throws {

@@ -151,7 +151,6 @@ struct ServeCommand: AsyncParsableCommand {
     func run() async throws {
       let (options, certificate) = (try serviceOptions(), try await certificate())
       if probe { return try await onThread(throwing: { try options.probe() }) }
-      if !lead { try await onThread(throwing: { try IdentityGuard(directory).check(.unattendedStart) }) }
       if !lead, let allowed = options.allowedExtensions { LineWriter.errors.add("warning: \(allowed.warning)") }
       // The leader of several machines starts no cluster.
       if enforceSizes, !lead { try await onThread(throwing: { try ClusterScopes.enable() }) }
@@ -164,7 +163,6 @@ struct ServeCommand: AsyncParsableCommand {
         return try await lead ? runLeader(options, certificate, stop) : runMachine(options, certificate, stop)
       }
       let service = try await LifecycleService(directory: directory, options: options)
-      await onThread { DirectoryIdentity.settle(in: directory) }
       let server: APIServer
       do {
         server = try await APIServer(service: service, address: listen, port: Int(port), certificate: certificate) {
@@ -228,7 +226,6 @@ struct ServeCommand: AsyncParsableCommand {
             leaderArguments: CommandLine.arguments.dropFirst() + ["--lead"]
           ) { LineWriter.errors.add(Self.escaped("warning: " + $0)) }
         })
-        await onThread { DirectoryIdentity.settle(in: directory) }
         let server: APIServer
         do {
           server = try await APIServer(in: agent.directory, address: listen, port: Int(port), certificate: certificate)
