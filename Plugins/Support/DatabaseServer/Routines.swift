@@ -17,7 +17,7 @@ package struct RoutineUse {
 
   /// The variables of MySQL that affect results or stored data, and that a routine does not restore when it returns.
   package static let systemVariables: [String] = [
-    "autocommit", "auto_increment_increment", "auto_increment_offset", "block_encryption_mode", "collation_connection",
+    "autocommit", "auto_increment_increment", "auto_increment_offset", "collation_connection",
     "default_week_format", "div_precision_increment", "foreign_key_checks", "group_concat_max_len", "lc_time_names",
     "sql_safe_updates", "sql_select_limit", "time_zone", "unique_checks",
   ]
@@ -157,9 +157,9 @@ extension ServerSession {
   {
     guard ["select", "call", "do"].contains(StatementKind.firstWord(of: sql)), sql.utf8.count <= 1 << 20,
       case let use = use(by: sql, parameters: parameters), use.mayChangeSession,
-      StatementWords(sql, dialect).statements.count == 1,
-      let before: [SQLRow] = try? uncounted({ () throws(SQLError) in try state(with: use.variables) })
+      StatementWords(sql, dialect).statements.count == 1
     else { return try call() }
+    let before: [SQLRow] = try uncounted { () throws(SQLError) in try state(with: use.variables) }
     let result: T = try call()
     guard !isInTransaction else { return result }
     do throws(SQLError) {
