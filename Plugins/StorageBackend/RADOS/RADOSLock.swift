@@ -18,7 +18,7 @@
     /// The librados handle of the watch, or nil while there is none.
     private let watch = Guarded<UInt64?>(nil)
     private let ending = ThreadSignal()
-    private let threads: Guarded<[WorkerThread]?> = Guarded(nil)
+    private let threads: Guarded<(watch: WorkerThread, monitors: WorkerThread)?> = Guarded(nil)
     /// The latest time at which this connection is known to have had the lock, and its address in Ceph.
     private let confirmed: Guarded<(at: Instant, address: String?)> = Guarded((SystemClock.now, nil))
 
@@ -63,10 +63,10 @@
       }
       confirm()
       threads.withLock {
-        $0 = [
+        $0 = (
           WorkerThread("ceph lock") { [self] in maintainWatch() },
-          WorkerThread("ceph monitors") { [self] in confirmThroughMonitors() },
-        ]
+          WorkerThread("ceph monitors") { [self] in confirmThroughMonitors() }
+        )
       }
     }
 
@@ -79,10 +79,12 @@
     func release() {
       guard let running = threads.withLock({ $0.take() }) else { return }
       ending.raise()
-      for thread in running { thread.join() }
+      running.watch.join()
       endWatch()
       rados_unlock(objects.context, object, Self.name, Self.name)
       objects.connection.locks.withLock { _ = $0.remove(objects.place(of: object)) }
+      // Slow monitors must not delay the next owner.
+      running.monitors.join()
     }
 
     // MARK: Taking

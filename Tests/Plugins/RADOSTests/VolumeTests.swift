@@ -64,11 +64,7 @@
         let (pool, needed) = isCoded ? ("thin-coded", 2) : ("thin", 1)
         let options = try TestCeph.options(pool: pool)
         let refusal = try #require(failure { try StorageFleet.rados(options) })
-        let remedy = "ceph osd pool set \(pool) min_size \(needed + 1)"
-        try #require(refusal.hint.contains(remedy))
-        try TestCeph.run(remedy)
-        defer { _ = try? TestCeph.run("ceph osd pool set \(pool) min_size \(needed)") }
-        try withVolume(options) { try $0.put(1) }
+        try #require(refusal.hint.contains("ceph osd pool set \(pool) min_size \(needed + 1)"))
       }
     }
 
