@@ -148,8 +148,11 @@ final class ModelArchiver {
     let left: ArchiveMap = collection.left
     guard budget == 0 || collection.freedBytes >= shortage else { throw DamageViolation("too little is freed") }
     guard left.plan(to: archived) != nil else { throw DamageViolation("the latest commit is given up for space") }
-    for file in logFiles where file.lastTime > max(now - retention, collection.givesUpBefore ?? 0) {
-      guard before.plan(to: file.through) != nil, left.plan(to: file.through) == nil else { continue }
+    let offered: [LogLayer] = before.stretches(upTo: archived).flatMap { stretch in
+      stretch.steps.filter { $0.upTo >= stretch.bases.first?.end ?? .max }.map(\.layer)
+    }
+    for file in offered where file.lastTime > max(now - retention, collection.givesUpBefore ?? 0) {
+      guard left.plan(to: file.through) == nil else { continue }
       throw DamageViolation("LSN \(file.through.lsn.value) is given up for space without a report")
     }
     if collection.givesUpBefore != nil { note(.shortenedWindow, "old backups are given up for space") }
