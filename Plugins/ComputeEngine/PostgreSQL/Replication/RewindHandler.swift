@@ -61,6 +61,9 @@ struct RewindHandler {
     (configuration.access.isClosed, configuration.overrides) = (true, Self.overrides)
     // An interrupted `pg_resetwal` leaves a control file whose checkpoint does not exist yet.
     if isResumed { try beginTimelineIfShutDown(configuration) }
+    if Int(configuration.dataFile("PG_VERSION").prefix(while: \.isNumber)) ?? 0 >= 17 {
+      configuration.overrides["allow_alter_system"] = "on"
+    }
     if rewind == .restore { try removeStatementStatistics() }
     let server: PostgreSQLServer = try starter.launch(configuration, on: storage)
     defer {
