@@ -50,7 +50,7 @@ def fails(line: Any) -> bool:
 
 def loses_the_connection(place: Place, fault: str, target: str | None = None) -> None:
     with client(place) as line:
-        line.run("BEGIN")  # Outside a transaction, a session on the control socket would reconnect by itself.
+        line.run("BEGIN")
         line.run(INSERT)
         place.ask("chaos", fault, *([writer(place)[target]] if target else []))
         place.fleet.until(f"{fault} reaches the client", lambda: fails(line))
