@@ -563,6 +563,15 @@ PARTS = [
     Part("postgresql-outside-0.5", LONG, 50, 1500, scripts("Replication", postgresql_releases=""), needs=("aws",),
          needs_root=True),
 
+    # SQL through Borealis, compared with the engine's own client.
+    Part("same-sql", PRODUCT, 30, 900, aws("same_sql.py", "postgresql --short", "Features")),
+    Part("same-sql-long", LONG, 500, 3000,
+         aws("same_sql.py", 'postgresql mysql mariadb --rounds 6 --seed "$SEED"', "Features"),
+         needs=("mysql", "mariadb")),
+    *(Part(f"same-sql-{site}", LONG, 300, 2400,
+           aws("same_sql.py", f'postgresql mysql --site {site} --rounds 3 --seed "$SEED"', "Features"),
+           needs=(*AWS_MYSQL, "etcd"), needs_root=True) for site in ("hosts", "service")),
+
     # Several writers, Parallel Query and models.
     Part("features", PRODUCT, 30, 900, tests=targets("Feature"), width=2),
     Part("models", LONG, 25, 900, features(models="", parallel_query="postgresql"), needs=("aws", "plpython")),

@@ -194,6 +194,9 @@ enum ShellRun {
     } else {
       succeeded = sql.allSatisfy { shell.run(TextInput($0)) }
     }
+    if !succeeded, executor.isSessionLost {
+      printToStderr("note: the session was lost, so the rest of the script was not run")
+    }
     // A truncated dump must not end with a successful exit code.
     guard borealis_output_failed() == 0 else {
       printToStderr("error: the output is incomplete because writing to standard output failed")

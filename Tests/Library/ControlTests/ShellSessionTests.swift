@@ -50,7 +50,7 @@ struct ShellSessionTests {
         ["DELETE FROM t; DELETE FROM t;", "DELETE FROM t;"], ["SELECT 6 * 7;"],
       ]
       #expect(shell.run(Input(groups, in: directory)) == isTyped)
-      #expect(errors.ranges(of: "was not run").count == 1, "\(errors)")
+      #expect(errors.ranges(of: "error").count == 1, "\(errors)")
       #expect(errors.contains("new session") == isTyped && output.contains("42") == isTyped, "\(errors)")
     }
   }
