@@ -5,6 +5,7 @@ import argparse
 import contextlib
 import itertools
 import os
+import re
 import signal
 import sys
 import threading
@@ -40,10 +41,15 @@ def delete_newest(place: Place, tables: tuple[str, ...]) -> None:
         sql(place, f"INSERT INTO {table} VALUES (1, 'gone'), (2, 'gone'), (3, 'gone')")
         if table != "late":
             sql(place, f"DELETE FROM {table} WHERE id < {10**9 if table == 'emptied' else 10}")
-    state = "SHOW ENGINE INNODB STATUS"
-    # MySQL reuses only the IDs of rows that have been purged.
+
+    def number(label: str) -> int:
+        return int(re.search(label + r" (\d+)", sql(place, "SHOW ENGINE INNODB STATUS")[0][2])[1])
+
+    # MySQL reuses only the IDs of rows that have been purged. The last commit also flushes the log of the purge.
     if place.fleet.engine == "mysql":
-        place.fleet.until("the rows are purged", lambda: "History list length 0" in sql(place, state)[0][2])
+        last = number("Trx id counter")
+        sql(place, f"CREATE TABLE later{next(NUMBERS)} (n INT)")
+        place.fleet.until("the rows are purged", lambda: number("Purge done for trx's n:o <") >= last)
     sql(place, f"CREATE TABLE flushed{next(NUMBERS)} (n INT)")
 
 

@@ -51,7 +51,7 @@ def listening(binary: str) -> None:
         sql(place, *ACCOUNTS)
         port = login(place)["port"]
         expect_remote(machines.CLIENT, port)
-        contains(attempt(machines.CLIENT, port, "anywhere", machines.CLIENT, ssl_disabled=True), "insecure transport")
+        contains(attempt(machines.CLIENT, port, "anywhere", machines.CLIENT, ssl_disabled=True), "Access denied")
 
 
 def on_hosts(binary: str) -> None:
