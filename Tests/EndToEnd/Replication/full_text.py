@@ -20,7 +20,7 @@ from support.sessions import session, sql
 
 Query = Callable[..., list[list[str]]]
 # The newest row of `late` is deleted only after the operation. `emptied` and `guarded` have to be rebuilt.
-TABLES = ("plain", "`näme-x`", "late", "emptied", "guarded", "altered")
+TABLES = ("plain", "`näme-x`", "late", "emptied", "guarded")
 NUMBERS = itertools.count(10)
 
 
@@ -58,9 +58,6 @@ def insert_and_search(fleet: Fleet, after: str, tables: tuple[str, ...], writer:
         rows = [next(NUMBERS) for _ in range(3)]
         word = f"word{rows[0]}"
         writer(f"DELETE FROM main.{table} WHERE id < 10")
-        if table == "altered":
-            writer("ALTER TABLE main.altered RENAME COLUMN id TO n")
-            writer("ALTER TABLE main.altered RENAME COLUMN n TO id")
         writer(f"INSERT INTO main.{table} VALUES " + ", ".join(f"({row}, '{word}')" for row in rows))
         for number, server in enumerate((writer, *readers)):
             has_rows = f"SELECT id FROM main.{table} WHERE id = {rows[0]}"

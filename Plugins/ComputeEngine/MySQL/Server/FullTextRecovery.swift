@@ -9,13 +9,11 @@
   struct FullTextRecovery {
     /// The view with the tables that could not be repaired; it exists only if there are any.
     static let failuresView: String = "mysql.rds_borealis_unrepaired"
-    private static let smallBytes: Int = 8 << 20
     private static let name: String = "VARCHAR(1000) CHARACTER SET utf8mb3 COLLATE utf8mb3_bin"
 
     let flavor: MySQLFlavor
     /// Whether the repair has to outlast this server, because the next one does not run these statements.
     let isLasting: Bool
-    let isReader: Bool
     /// The user's parameter `time_zone`, under which a rebuild has to compute generated columns.
     let timeZone: String?
 
@@ -26,7 +24,6 @@
       guard flavor == .mysql else { return first + "BEGIN NOT ATOMIC \(body) END;\n" }
       let procedure: String = "mysql.rds_borealis_full_text"
       return first + """
-        SET information_schema_stats_expiry = 0;
         DROP PROCEDURE IF EXISTS \(procedure);
         DELIMITER $$
         CREATE PROCEDURE \(procedure)() SQL SECURITY INVOKER BEGIN \(body) END$$
@@ -115,8 +112,7 @@
     private var skipping: String {
       let column: String = Self.quoted("own_column")
       return """
-        IF gap > 0 AND \(prefersRebuild) IS NOT TRUE \
-        AND NOT EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema = own_schema \
+        IF gap > 0 AND NOT EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema = own_schema \
         AND event_object_table = own_name AND event_manipulation = 'UPDATE' AND action_timing = 'BEFORE' \
         AND LOCATE(LOWER(own_column), LOWER(action_statement))) THEN \
         BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; \
@@ -125,14 +121,6 @@
         skip: WHILE gap > 0 DO EXECUTE prepared; IF ROW_COUNT() < 1 THEN LEAVE skip; END IF; SET gap = gap - 1; \
         IF gap MOD 100 = 0 THEN ROLLBACK AND CHAIN NO RELEASE; END IF; END WHILE; END; \
         ROLLBACK AND NO CHAIN NO RELEASE; END IF;\u{20}
-        """
-    }
-    /// Has a MySQL writer rebuild a small table instead, because it forgets skipped IDs at some kinds of `ALTER TABLE`.
-    private var prefersRebuild: String {
-      guard flavor == .mysql, !isReader else { return "FALSE" }
-      return """
-        (SELECT data_length <= \(Self.smallBytes) FROM information_schema.tables \
-        WHERE table_schema = own_schema AND table_name = own_name)
         """
     }
     /// Rebuilds the table with the stopwords that its indexes have, which empties the list of deleted IDs.

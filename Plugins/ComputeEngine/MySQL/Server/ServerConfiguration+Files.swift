@@ -32,7 +32,7 @@
       let first = ["SET sql_mode = '', sql_log_bin = 0", "SET GLOBAL log_output = 'FILE'"]
       let script = first + accounts.ownStatements + accounts.masterReset
       let recovery: FullTextRecovery = FullTextRecovery(
-        flavor: settings.flavor, isLasting: isLastServer, isReader: settings.isReader, timeZone: parameters["time_zone"]
+        flavor: settings.flavor, isLasting: isLastServer, timeZone: parameters["time_zone"]
       )
       for (path, text) in [
         (
