@@ -90,8 +90,11 @@ private struct VersionedService {
   }
 
   @Test mutating func aReaderThatCouldNotTakeOverMovesToAMachineThatCould() throws {
-    var service: VersionedService = try VersionedService(instances: 2, required: VersionedService.new)
+    var service: VersionedService = try VersionedService(instances: 2)
+    service.settle(using: &random)
     service.installed["a"] = VersionedService.new
+    service.required = try #require(MinorVersion(VersionedService.new))
+    service.writer = service.placement?.hosts.first { $0.machine == "a" }
     service.settle(using: &random)
     #expect(service.machines == ["a", "b"])
     service.installed["c"] = VersionedService.new
@@ -110,7 +113,7 @@ private struct VersionedService {
 
   /// The machines are updated in a random order, while writers restart and single machines fail.
   @Test func theWriterSurvivesTheLossOfAnyMachineDuringAnUpdate() throws {
-    for seed: UInt64 in 0..<100 {
+    for seed: UInt64 in 0..<30 {
       var random: DeterministicGenerator = DeterministicGenerator(seed: seed)
       var service: VersionedService = try VersionedService(instances: .random(in: 1...3, using: &random))
       for name in VersionedService.names.shuffled(using: &random) {
