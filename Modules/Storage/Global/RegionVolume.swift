@@ -163,6 +163,6 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case foldAboveFloor
   /// The primary omits a copy delta from the replicated log without starting a comparison.
   case omitCopyDelta
-  /// A primary takes every position up to its VDL for a commit of its own, even after it has returned from an older copy.
+  /// A primary takes every position up to its VDL for a commit of its own, even if its volume is an older copy.
   case trustLowerLSNs
 }

@@ -227,8 +227,8 @@ extension LifecycleService {
   /// Begins to make a secondary cluster the primary.
   ///
   /// A switchover needs the current primary and loses no commit. With `allowsDataLoss`, the secondary takes over with
-  /// the commits that it has, even if the primary cannot be reached. A failover to a primary that waits for a secondary,
-  /// or has older data than one, makes it accept writes.
+  /// the commits that it has, even if the primary cannot be reached. A failover to a primary that waits for a
+  /// secondary, or has older data than one, makes it accept writes.
   @discardableResult
   public func promoteCluster(
     _ cluster: String, in region: String, ofGlobalCluster identifier: String, allowsDataLoss: Bool = false
