@@ -222,7 +222,7 @@ def separate_copies(fleet: Fleet) -> None:
     place, other = start(fleet, *NO_BACKUP), fleet.place("other")
     place.stop()
     run("cp", "-a", place.directory, other.directory)
-    other.ask("claim", "--as", "copy")
+    Path(other.directory, "identity.json").unlink()  # On another machine, a copy does not find its original.
     for copy, node in ((place, "n0"), (other, "n3")):
         update(copy.up(), 2 if copy is place else 4)
         if copy is other:
