@@ -23,7 +23,7 @@ package final class IdentityGuard: Sendable {
   /// Anything but the directory of a cluster or a service passes, such as a backup destination.
   package func check(_ use: IdentityFacts.Use) throws(ControlError) {
     guard !directory.contains("://") else { return }
-    // Whoever uses the cluster's file reports what is wrong with it.
+    // The caller reports an invalid file or destination when it uses them.
     let file: ClusterFile? = try? ClusterFile.load(from: directory)
     let backup: Backup? = try? file?.backup(in: directory)
     var facts: IdentityFacts = localFacts(backup)
