@@ -9,8 +9,8 @@ extension ClusterHost {
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
-    // `try?` hides no error here, because `successor` then throws only for a named target. A nil result means that no other
-    // host can take over.
+    // `try?` hides no error here, because `successor` then throws only for a named target. A nil result means that no
+    // other host can take over.
     guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
       (try? successor(nil, isStopping: true)) != nil
     else { return }

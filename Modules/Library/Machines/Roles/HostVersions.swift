@@ -5,7 +5,7 @@ import BorealisSystem
 /// Decides to which other hosts a host with a newer minor version of the engine may leave the writer.
 struct HostVersions {
   /// The time without a writer after which any version is better than none, in milliseconds.
-  static let patience: UInt64 = 60_000
+  private static let timeout: UInt64 = 60_000
 
   private var lastWriterAt: Instant
 
@@ -16,10 +16,10 @@ struct HostVersions {
   /// - Parameters:
   ///   - reports: The last reports of the other hosts that are reachable.
   ///   - hasWriter: Whether any host runs the writer, or replicates in its place.
-  ///   - isSuccessor: Whether this host is taking the writer over in a handover, whose predecessor has compared the hosts.
+  ///   - isSuccessor: Whether this host is taking over in a handover, whose predecessor has compared the hosts.
   mutating func others(_ reports: [HostReport], hasWriter: Bool, isSuccessor: Bool, now: Instant) -> [WriterSite]? {
     if hasWriter { lastWriterAt = now }
-    guard !isSuccessor, now < lastWriterAt.advanced(byMilliseconds: Self.patience) else { return nil }
+    guard !isSuccessor, now < lastWriterAt.advanced(byMilliseconds: Self.timeout) else { return nil }
     return reports.filter { $0.state.isCandidate && $0.state.reachesQuorum && $0.writerObstacle == nil }.map {
       WriterSite(zone: $0.instances.first.map { "\($0.zone)" }, versions: $0.engineVersions)
     }

@@ -67,14 +67,19 @@ extension PlacementPlan {
       && staying.contains { view.report(of: $0)?.ports != nil && !refusesWriter($0, of: cluster, placement) }
     guard !isPromoting || !view.recentWriters.contains(cluster.network) else { return }
     for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
-      guard let machine = best(of: candidates(for: instance.id), zone: instance.zone, besides: placement.hosts) else {
-        continue
-      }
-      hostCount += 1
-      placement.hosts.append(.init(name: "h\(nonce)\(hostCount)", machine: machine.name, instance: instance.id))
-      guard cluster.instances.contains(where: { $0.id == instance.id && $0.hasBeenAvailable }) else { continue }
-      post("Instance \(instance.id) moves to machine \(machine.name)", "availability", of: cluster)
+      let machines: [MachineRecord] = candidates(for: instance.id)
+      addHost(for: instance, of: cluster, &placement, among: machines)
     }
+  }
+  private mutating func addHost(
+    for instance: (id: String, zone: String), of cluster: ClusterRecord, _ placement: inout ClusterPlacement,
+    among candidates: [MachineRecord]
+  ) {
+    guard let machine = best(of: candidates, zone: instance.zone, besides: placement.hosts) else { return }
+    hostCount += 1
+    placement.hosts.append(.init(name: "h\(nonce)\(hostCount)", machine: machine.name, instance: instance.id))
+    guard cluster.instances.contains(where: { $0.id == instance.id && $0.hasBeenAvailable }) else { return }
+    post("Instance \(instance.id) moves to machine \(machine.name)", "availability", of: cluster)
   }
   /// Returns whether a host is ready to replace the one that has the volume open.
   ///

@@ -39,7 +39,7 @@ extension PlacementPlan {
     !catalog.isSecondaryCluster(cluster)
       && (isOutdated(host.machine, for: cluster, placement) || isHeldBack(host.machine, for: cluster, placement))
   }
-  /// Returns whether a host that could never take over the writer should make room for one that can.
+  /// Returns whether a host that could never take over the writer should be replaced by one that can.
   func shouldMoveForVersion(
     _ host: ClusterPlacement.Host, of cluster: ClusterRecord, _ placement: ClusterPlacement, to others: [MachineRecord]
   ) -> Bool {

@@ -44,7 +44,7 @@ package struct MinorVersion: Comparable, Sendable, CustomStringConvertible {
       + "composite types that cannot be read after the next update; install version \(required) or later"
   }
 
-  /// Returns whether a writer of this version would leave fewer than two zones able to write, which another site avoids.
+  /// Returns whether a writer of this version would leave only one zone able to write, which another site avoids.
   ///
   /// - Parameters:
   ///   - required: The oldest version that may write to the volume now.
