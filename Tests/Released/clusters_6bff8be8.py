@@ -19,7 +19,8 @@ from support.credentials import NO_ACCOUNT
 from support.login import POSTGRESQL, Login
 from support.machines import Fleet, Machine
 from support.released import unpack
-from support.system import run
+from support.system import environment, run
+from support.workload import installation
 
 COMMIT = "6bff8be8"
 SMALL, PASSWORD = "1000,500500,400000", "fixture-only"
@@ -53,7 +54,9 @@ def packs(binary: str) -> None:
 def pg(binary: str) -> None:
     """The writer endpoint and the proxy keep their ports, and the cluster keeps its password and its settings."""
     totals = "60000,1800030000,24000000"
-    with checked_cluster(binary, "pg", totals, small=SMALL) as directory:
+    # PostgreSQL 15.20 has written this cluster, which an earlier server on this machine would damage.
+    path = f"{os.environ['PATH']}:{installation('extensions')}/bin"
+    with environment(PATH=path), checked_cluster(binary, "pg", totals, small=SMALL) as directory:
         password = (directory / "postgresql/pg/secrets/superuser-password").read_text().strip()
         for port in (29930, 29934):
             login = Login(POSTGRESQL, "127.0.0.1", port, "postgres", password, "postgres")

@@ -265,7 +265,8 @@ levels() {
   finished 335734a pg
   finished 1341bc83 secret
   finished 6bff8be8 packs
-  finished 6bff8be8 pg
+  # PostgreSQL 15.20 has written this cluster, which an earlier server on this machine would damage.
+  PATH=$PATH:/opt/borealis-tests/postgresql-extensions/bin finished 6bff8be8 pg
   finished d8bf3f08 pg moved
   echo "released: clusters of the format levels 1 to 4 work at the highest level"
 }

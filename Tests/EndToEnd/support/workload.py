@@ -35,7 +35,7 @@ def installation(version: str) -> str:
     """The prefix of a PostgreSQL that Borealis does not find by itself."""
     found = [Path(f"/opt/borealis-tests/postgresql-{version}"), ROOT / f".build-postgresql-{version}"]
     found = [path for path in found if (path / "bin/postgres").exists()]
-    expect(found, f"PostgreSQL {version} is missing; run Tests/install-dependencies.sh postgresql17")
+    expect(found, f"PostgreSQL {version} is missing; Tests/install-dependencies.sh names the group that installs it")
     return str(found[0])
 
 
