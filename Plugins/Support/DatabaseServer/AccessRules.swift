@@ -35,7 +35,7 @@ package struct AccessRules: Hashable, Sendable {
   }
 
   package init() {}
-  /// Creates an instance's default rules, which require TLS if `parameters` enable one of Aurora's two parameters for that.
+  /// Creates an instance's default rules, which require TLS if one of Aurora's two parameters for that is on.
   package init(parameters: [String: String]) {
     servesClients = true
     requiresTLS = parameters.contains { name, value in
