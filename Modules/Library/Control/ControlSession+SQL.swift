@@ -70,7 +70,7 @@ extension ControlSession {
     (connection, hasUsedSession) = (new, true)
     return new
   }
-  /// Returns the error for the first statement after the session was lost, which might mean something else in a new one.
+  /// Returns the error for the first statement after the session was lost, which could mean something else now.
   private func refusalAfterLoss(of sql: String) -> SQLError {
     (hasUsedSession, isRefusedAfterLoss) = (false, true)
     var text: String = "the session was lost, as happens in a failover or a restart, so this statement was not run"

@@ -1,8 +1,8 @@
 /// Passes a script to the mysql client unchanged, and adapts a dump so that a user without SUPER can load it.
 ///
 /// From a dump, it removes the system databases, and the SET statements that set GTIDs or disable the binary log. Only
-/// the first tokens of a statement are examined; all other bytes pass unchanged. A statement of a dump is passed on when
-/// it is complete, and keeps its line number for the client's error messages.
+/// the first tokens of a statement are examined; all other bytes pass unchanged. A statement of a dump is passed on
+/// when it is complete, and keeps its line number for the client's error messages.
 package struct MySQLScript: ScriptFilter {
   private static let systemDatabases: [String] = ["mysql", "sys"]
   private static let trailer: String = "-- Dump completed"

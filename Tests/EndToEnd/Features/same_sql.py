@@ -59,7 +59,8 @@ class Comparison:
         self.tables = [name.format(home="public" if site.is_postgresql else database) for name in TABLES]
         settings = generated_sql.settings(random, site.is_postgresql)
         if site.is_postgresql:
-            site.ask("".join(f"ALTER DATABASE {database} SET {name} = {value};" for name, value in settings.items()))
+            changes = [f"ALTER DATABASE {database} SET {name} = {value}" for name, value in settings.items()]
+            equal(error_of(site.sql(*changes)), "")
         elif site.sets_parameters:
             equal(
                 error_of(
