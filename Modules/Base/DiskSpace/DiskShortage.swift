@@ -3,15 +3,15 @@ import CBorealisSystem
 
 /// The signal that a disk has refused a write although `statvfs` shows free space, as it does under a quota.
 ///
-/// Whoever is refused raises the signal for all processes of the machine. The local caches on that disk then empty
-/// themselves, and the backups on it test whether they must give way too. Like a claim of `SpaceClaims`, the signal is a
-/// lock on the root of the file system, and only a hint. All calls block.
+/// A process that is refused raises the signal for the whole machine. The local caches on that disk then empty
+/// themselves, and the backups on it test whether they must give way too. Like a claim of `SpaceClaims`, the signal is
+/// a lock on the root of the file system, and only a hint. All calls block.
 package struct DiskShortage: Sendable {
   /// The time within which the local caches of all processes release their space after the signal was raised.
   package static let reactionMilliseconds: UInt64 = 2000
   /// The time for which the signal lasts after a refusal, which is short because the lock prevents an unmount.
   private static let holdMilliseconds: UInt64 = 5000
-  /// The free space below which a refusal raises no signal, because everybody can see the shortage.
+  /// The free space below which a refusal raises no signal, because `statvfs` shows the shortage.
   private static let visibleBytes: UInt64 = 128 << 20
   /// The range of the lock, which lies beyond all claims.
   private static let range: Range<Int64> = (1 << 62)..<(1 << 62 + 1)
@@ -23,7 +23,7 @@ package struct DiskShortage: Sendable {
   /// Selects the disk that holds an existing path.
   package init(ofDiskWith path: String) { root = rootOfDisk(with: path) }
 
-  /// Raises the signal if the error `number` of a write means that a hidden limit is reached, and returns whether it is.
+  /// Raises the signal and returns true if the error `number` of a write means that a hidden limit is reached.
   @discardableResult package func report(_ number: Int32) -> Bool {
     var disk: statvfs = statvfs()
     guard number == ENOSPC || number == EDQUOT, statvfs(root, &disk) == 0,

@@ -19,7 +19,7 @@ public struct BackupDamage: Hashable, Sendable, Codable {
   public let snapshots: [String]
   /// The names of the snapshots whose entries have vanished, or nil if there are none.
   ///
-  /// Unless `snapshots` names them too, they can still be restored, and `Cluster.repairBackup` writes the entries again.
+  /// Unless `snapshots` names them too, they can still be restored, and `Cluster.repairBackup` rewrites the entries.
   public let missingSnapshots: [String]?
   /// The names of the holds whose commits cannot be restored.
   public let holds: [String]

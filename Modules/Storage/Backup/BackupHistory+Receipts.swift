@@ -2,8 +2,8 @@ import BorealisArchive
 import BorealisCore
 
 // Each snapshot has an entry and a receipt (`SnapshotReceipt`). A deletion only removes objects, so that it also works
-// in a full destination: first the receipt, then the entry, and then any receipt that was added meanwhile. Whoever
-// writes one of the two from the other checks afterward that the other still exists, and so never undoes a deletion.
+// in a full destination: first the receipt, then the entry, and then any receipt that was added meanwhile. A method
+// that writes one of the two from the other checks afterward that the other exists, and so never undoes a deletion.
 //
 // Migration: release 0.6.0 and earlier write no receipts, which `addReceipts` makes up for. They also leave the receipt
 // of a snapshot that they delete, which is then reported as missing until it is deleted again.

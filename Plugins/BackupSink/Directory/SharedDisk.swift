@@ -37,7 +37,7 @@ final class SharedDisk: Sendable {
     let shown: Int64 = Int64(clamping: free) - Int64(clamping: reserve)
     return isAtHiddenLimit ? min(shown, -Int64(Self.probeBytes)) : shown
   }
-  /// Whether somebody was refused on this disk, and this directory is refused too after the caches have given way.
+  /// Whether a write was refused on this disk, and this directory is refused too after the caches have given way.
   private var isAtHiddenLimit: Bool {
     guard DiskShortage(ofDiskWith: tree.root).isRaised else { return false }
     let number: Int32 = probe()

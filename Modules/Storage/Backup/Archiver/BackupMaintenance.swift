@@ -7,8 +7,8 @@ import BorealisVolumeHost
 
 /// Deletes expired backup objects, joins small log files into larger ones, and frees space in a full destination.
 ///
-/// When space runs short, the oldest backups are given up first. If the backup still cannot continue, `startOverIfStuck`
-/// also deletes the log since the newest base backup. That base backup always stays.
+/// When space runs short, the oldest backups are given up first. If the backup still cannot continue,
+/// `startOverIfStuck` also deletes the log since the newest base backup. That base backup always stays.
 final class BackupMaintenance {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
