@@ -150,7 +150,7 @@ def is_stored(place: Place) -> bool:
 
 
 def phrases(fleet: Fleet) -> None:
-    """A reader applies transactions one at a time from the first index on, and finds the phrases that the writer does."""
+    """A reader applies transactions one at a time from the first index on, and finds all phrases."""
     place = create(fleet, ())
     workers = "SELECT @@" + ("replica_parallel_workers" if fleet.engine == "mysql" else "slave_parallel_threads")
     expect(int(sql(place, workers, endpoint=reader_of(place))[0][0]) > 1, "the reader has one worker without an index")
