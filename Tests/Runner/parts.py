@@ -323,7 +323,9 @@ PARTS = [
            needs=(name, "mysql-clients"))
       for name, engine, series in (("mariadb", "mariadb", "8.4"), ("mysql", "mysql", "8.4"),
                                    ("mysql80", "mysql", "8.0"), ("mysql9", "mysql", "9.6"))),
-    Part("shared-endpoints", LONG, 200, 2400, aws("shared_endpoints.py", folder="Replication"),
+    Part("shared-endpoints", LONG, 200, 2400,
+         "; ".join(aws("shared_endpoints.py", names, "Replication")
+                   for names in ("listening one_machine several_machines", "on_hosts")),
          needs=(*AWS_MYSQL, "mariadb", "etcd"), needs_root=True),
     Part("differences-cost", LONG, 400, 3000, f"{DIFFERENCES} mariadb serverless cost hosts regions", alone=MEASURES,
          needs=("mariadb", "mysql-clients", "etcd")),

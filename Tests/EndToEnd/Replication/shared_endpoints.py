@@ -55,7 +55,7 @@ def listening(binary: str) -> None:
 
 
 def on_hosts(binary: str) -> None:
-    """The same holds for the endpoint of each host, whichever has the writer."""
+    """The endpoint of each host, whichever has the writer, does not turn another address into 127.0.0.1."""
     with hosts.Fleet(binary, "mariadb") as fleet:
         fleet.join()
         for machine in fleet.machines:
@@ -63,11 +63,13 @@ def on_hosts(binary: str) -> None:
         sql(fleet.writer(), *ACCOUNTS)
         for machine in fleet.machines:
             sql(machine, "DO 0")
-            expect_remote(login(machine)["host"], login(machine)["port"])
+            host, port = login(machine)["host"], login(machine)["port"]
+            contains(attempt(host, port, "near", "127.0.0.77", **TLS), "Access denied")
+            equal(attempt(host, port, "anywhere", "127.0.0.77", **TLS), "anywhere@127.0.0.77")
 
 
 def one_machine(binary: str) -> None:
-    """The same holds for the endpoints of a service."""
+    """A client of a service's endpoint is remote for the accounts."""
     with Service(binary) as service:
         master = service.create("shop", MYSQL)
         master.sql("; ".join(ACCOUNTS))
@@ -120,5 +122,6 @@ def several_machines(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    machines.isolate()
+    if sys.argv[2:] != ["on_hosts"]:
+        machines.isolate()
     run_scenarios(listening, on_hosts, one_machine, several_machines)

@@ -72,7 +72,7 @@
     }
     /// Kills the server, because the next writer's crash recovery loses no commit and is faster than a normal shutdown.
     ///
-    /// A writer with a full-text index first gets ten seconds for a shutdown, which stores the index. Crash recovery
+    /// A writer with a full-text index first shuts down for as long as it makes progress, which stores the index. Crash recovery
     /// would leave out the rows whose transactions were open when the index was last stored.
     func finishHandover(timeoutMilliseconds: UInt64) async {
       guard let server = database?.server else { return }
@@ -82,7 +82,8 @@
       await onThread {
         if hasIndex == true {
           server.beginStop()
-          server.waitForEnd(milliseconds: 10_000)
+          var last: LSN?
+          repeat { last = self.position } while !server.waitForEnd(milliseconds: 10_000) && self.position != last
         }
         server.terminate()
         server.waitForEnd(milliseconds: timeoutMilliseconds)
