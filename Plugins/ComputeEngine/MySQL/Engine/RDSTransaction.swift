@@ -1,7 +1,7 @@
 #if MySQL
   /// Recognizes a transaction of an external MariaDB source that changes nothing but the tables `mysql.rds_*`.
   ///
-  /// Such a transaction is skipped when it fails. A filter cannot be used, because MariaDB ignores `ALTER SEQUENCE` from
+  /// Such a transaction is skipped when it fails. A filter is no option, because MariaDB ignores `ALTER SEQUENCE` from
   /// the moment at which any table filter is set until it restarts.
   enum RDSTransaction {
     /// A row of `SHOW RELAYLOG EVENTS`.

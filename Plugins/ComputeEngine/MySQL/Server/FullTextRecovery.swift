@@ -4,7 +4,7 @@
   /// The statements that keep a starting server from giving a new row the document ID of a deleted one.
   ///
   /// After a crash, InnoDB continues after the highest ID that a full-text index has stored or that a row has. It still
-  /// lists higher IDs as deleted, so no search would find the rows that get them. The statements are part of the startup
+  /// lists higher IDs as deleted, so no search would find the rows that get them. The statements are in the startup
   /// script, because that runs before any client or event can write. Plugins/ComputeEngine/MySQL.md has the details.
   struct FullTextRecovery {
     /// The view with the tables that could not be repaired; it exists only if there are any.
