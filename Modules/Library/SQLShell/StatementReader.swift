@@ -79,7 +79,7 @@ package struct StatementReader {
   private(set) var isAmbiguous: Bool = false
   /// The character sets in which the second byte of a character can be a backslash or a backtick.
   private static let doubleByteSets: [String] = ["big5", "cp932", "gb18030", "gbk", "sjis"]
-  /// The character set of the following MySQL statements, and that of the last SET NAMES, if they are such sets.
+  /// The character set of the following statements, and that of the last SET NAMES, if they are such sets.
   private(set) var doubleByteSet: String?
   private var namedSet: String?
 
@@ -155,13 +155,13 @@ package struct StatementReader {
     if dialect == .postgresql { noteStringSetting(statement.text) }
     return statement
   }
-  /// Updates `hasEscapes` if a PostgreSQL statement sets `standard_conforming_strings`, as every dump does.
+  /// Notes a PostgreSQL statement that sets `standard_conforming_strings` or `client_encoding`, as every dump does.
   private mutating func noteStringSetting(_ statement: String) {
-    guard statement.utf8.count < 100, statement.utf8.first.map({ $0 | 32 }) == UInt8(ascii: "s"),
-      statement.lowercased().contains("standard_conforming_strings"),
-      let match = statement.lowercased().prefixMatch(of: /set\s+standard_conforming_strings\s*(?:=|to)\s*'?(on|off)\b/)
+    guard statement.utf8.count < 100, statement.prefix(3).lowercased() == "set",
+      let (_, name, value) = statement.lowercased().prefixMatch(of: /set\s+(\w+)\s*(?:=|\sto\s)\s*'?(\w+)/)?.output
     else { return }
-    hasEscapes = match.output.1 == "off"
+    if name == "standard_conforming_strings", value == "on" || value == "off" { hasEscapes = value == "off" }
+    if name == "client_encoding" { doubleByteSet = Self.doubleByteSets.first { $0 == value } }
   }
   private func byte(_ index: Int) -> UInt8 { index < bytes.count ? bytes[index] : 0 }
 
@@ -185,7 +185,7 @@ package struct StatementReader {
     case .escaped:
       let isEscape = current == 92 || current == 39 && byte(at + 1) == 39
       if current == 39, !isEscape { quote = .none }
-      skip(isEscape ? 2 : 1)
+      skip(isEscape || isDoubleByte(at) ? 2 : 1)
     case .quoted(let end):
       // A doubled quote needs no special case, because it is read as two adjacent quoted texts.
       let found = bytes[at...].firstIndex(of: end)

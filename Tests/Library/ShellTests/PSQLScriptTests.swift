@@ -40,6 +40,15 @@ import Testing
       translated(dump, key: "k") == "\\restrict k\n\n\n\\unrestrict k \\\\ \(connect) \\\\ \\restrict k\n"
         + Self.trailer)
   }
+  @Test func aSecondByteIsNoBackslash() throws {
+    var script: PSQLScript = PSQLScript(owner: "postgres")
+    let settings: String = "SET client_encoding = 'GB18030'; SET standard_conforming_strings = off;\n"
+    let row: [UInt8] = Array("INSERT INTO t VALUES ('".utf8) + [0x81, 0x5C] + "');\n".utf8
+    for line in [Array(Self.header.utf8), Array(settings.utf8), row, Array(Self.trailer.utf8)] {
+      #expect(try script.translated(line[...]) == line)
+    }
+    #expect(try script.end().isEmpty)
+  }
   @Test func includedFilesAreBesideTheScript() {
     #expect(translated("\\ir a.sql\n\\ir /b.sql\n\\i c\n", folder: "/d") == "\\i '/d'/a.sql\n\\ir /b.sql\n\\i c\n")
   }
