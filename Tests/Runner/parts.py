@@ -561,7 +561,7 @@ PARTS = [
          needs_root=True, reads_manual=True),
     Part("postgresql-rewinds", LONG, 330, 3000,
          scripts("Replication", postgresql_rewinds="undo keeps_data interrupted copies regions versions major_upgrade "
-                 "blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
+                 "idle_slot blue_green"), needs=(*WITH_PROXY, "postgresql-versions")),
     Part("postgresql-outside-0.5", LONG, 50, 1500, scripts("Replication", postgresql_releases=""), needs=("aws",),
          needs_root=True),
 

@@ -269,6 +269,21 @@ def major_upgrade(space: Workspace) -> None:
         shop.reports(export="running", feed="running")
 
 
+def idle_slot(space: Workspace) -> None:
+    """A major upgrade keeps a slot whose database has not changed, if the new version allows its plugin."""
+    use_programs(space, *(f"{installation(version)}/bin" for version in ("17.10", "18.6")))
+    shop = Shop(space).create("--engine-version", "17")
+    shop.login.sql("CREATE DATABASE quiet")
+    quiet = dataclasses.replace(shop.login, database="quiet")
+    quiet.sql("SELECT pg_create_logical_replication_slot('idle', 'test_decoding')")
+    shop.login.sql("CREATE TABLE t ()")
+    shop.ask("parameters", "set", "output_plugin_libraries=pgoutput")
+    contains(shop.ask("upgrade", "--engine-version", "18", code=1), "slot idle uses the plugin test_decoding")
+    shop.ask("parameters", "reset", "output_plugin_libraries")
+    shop.ask("upgrade", "--engine-version", "18")
+    shop.reports(idle="idle")
+
+
 def blue_green(space: Workspace) -> None:
     """The deployment's own replication is not reported, and a standby of blue gets an error from green."""
     blue, green = Shop(space, "blue").create(), Shop(space, "green")
@@ -289,5 +304,15 @@ def blue_green(space: Workspace) -> None:
 
 if __name__ == "__main__":
     run_scenarios(
-        backtrack, undo, keeps_data, interrupted, copies, regions, versions, major_upgrade, blue_green, setup=Workspace
+        backtrack,
+        undo,
+        keeps_data,
+        interrupted,
+        copies,
+        regions,
+        versions,
+        major_upgrade,
+        idle_slot,
+        blue_green,
+        setup=Workspace,
     )
