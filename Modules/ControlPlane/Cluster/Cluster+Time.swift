@@ -200,7 +200,8 @@ extension Cluster {
       return rejection == nil ? problem : nil
     }
     if !isEphemeral, let beside = configuration.storage.place.backupBeside?() {
-      do throws(BackupError) { try await places.keep(origin, in: beside) } catch {
+      let isEncrypted: Bool = configuration.encryption != nil
+      do throws(BackupError) { try await places.keep(origin, in: beside, isEncrypted: isEncrypted) } catch {
         throw BackupError(error.code, [error.description, await release()].compactMap(\.self).joined(separator: "; "))
       }
     }

@@ -80,7 +80,8 @@ extension BackupSource {
       // A temporary cluster does not outlive its source.
       if expires == .max, keepsSources {
         let (origin, beside): (VolumeOrigin, BackupDestination) = (held.origin, .beside(target.staging))
-        _ = try wait { try await places.keep(origin, in: beside) }
+        let isEncrypted: Bool = new.key != nil
+        _ = try wait { try await places.keep(origin, in: beside, isEncrypted: isEncrypted) }
       }
       try checkCancellation()
       try makeVolume(volume, from: held.origin, adding: lost)

@@ -45,15 +45,20 @@ extension BackupDestination {
 extension KnownPlaces {
   /// Makes `target` keep what an origin needs from backups in cluster directories, including the origin's own sources.
   ///
+  /// If the volume `isEncrypted`, it keeps no source in plaintext, which would reveal its data in its own directory.
+  ///
   /// - Returns: Whether `target` has everything that the origin needs.
   @discardableResult
-  package func keep(_ first: VolumeOrigin, in target: BackupDestination) async throws(BackupError) -> Bool {
+  package func keep(_ first: VolumeOrigin, in target: BackupDestination, isEncrypted: Bool) async throws(BackupError)
+    -> Bool
+  {
     guard let root = target.directories.first else { return false }
     var (origin, own): (VolumeOrigin, BackupDestination) = (first, target)
     while true {
       let (source, current) = (try await history(of: origin, own: own), origin)
       if await !target.keeps(current) {
         guard await onThread({ source.place.isInClusterDirectory }) else { return false }
+        if isEncrypted, try await !source.manifest().isEncrypted { return false }
         try await source.repeatingAfterJoins { () async throws(BackupError) in
           try await source.keep(current, in: target, at: root)
         }
@@ -87,7 +92,8 @@ extension KnownPlaces {
 extension BackupHistory {
   /// Makes `target` keep the sources that the commits and snapshots of this history need.
   package func keepSources(in target: BackupDestination, _ places: KnownPlaces) async throws(BackupError) {
-    if let origin = try await oldestOrigin(in: ArchiveMap(sizes())) { try await places.keep(origin, in: target) }
+    guard let origin = try await oldestOrigin(in: ArchiveMap(sizes())) else { return }
+    try await places.keep(origin, in: target, isEncrypted: manifest().isEncrypted)
   }
   /// Returns the stored names of the objects that restore a position, which must be held.
   private func storedNames(restoring position: ArchivePosition) async throws(BackupError) -> [String] {

@@ -1,6 +1,7 @@
 import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
+import BorealisKeyProvider
 import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
@@ -108,7 +109,10 @@ final class CloneSourceCopier {
     guard keepsSources == nil, let beside = settings.beside, beside.location == settings.place.location else {
       return keepsSources ?? false
     }
-    do throws(BackupError) { keepsSources = try await settings.places.keep(origin, in: beside) } catch {
+    let isEncrypted: Bool = settings.place.keys?.keyName != nil
+    do throws(BackupError) {
+      keepsSources = try await settings.places.keep(origin, in: beside, isEncrypted: isEncrypted)
+    } catch {
       // A copy that does not fit would take the space of new log files, and the status shows the dependency.
       if error.sinkError?.code == .full {
         keepsSources = false
