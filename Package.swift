@@ -703,8 +703,8 @@ let package = Package(
     .testTarget(
       name: "MachinesTests",
       dependencies: [
-        "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageFleet", "BorealisStorageNode",
-        "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
+        "Borealis", "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageFleet",
+        "BorealisStorageNode", "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
       ],
       path: "Tests/Library/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(

@@ -22,7 +22,7 @@ extension Cluster {
   /// Statements wait after 4 s without a confirmation, which is less than a takeover needs. After 10 s, the writer's
   /// clients are disconnected, so that they can look for its successor.
   func followOwnership() -> Task<Void, Never>? {
-    guard let confirmedAt = fleet.ownership.withLock({ $0 }) else { return nil }
+    guard let confirmedAt = fleet.ownership.current else { return nil }
     return Task.detached { [weak self] in
       repeat {
         guard let self else { return }

@@ -189,6 +189,8 @@ extension Cluster {
     let (places, isEphemeral) = (
       configuration.archiving(engine: engine.name).places, configuration.storage.place.isEphemeral
     )
+    // An encrypted clone cannot keep the plaintext objects of its source, so it copies the pages to survive it.
+    let isCopied: Bool = isCopied || !isEphemeral && configuration.encryption != nil && !properties.isEncrypted
     if isCopied { try await history.refuseIfDamaged(point, places) }
     let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,

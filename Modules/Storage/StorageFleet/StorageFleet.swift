@@ -45,7 +45,7 @@ public final class StorageFleet: Sendable {
   /// The limits and intervals of the nodes.
   public let configuration: StorageNodeConfiguration
   /// If another machine can take the nodes over, a function for the last time at which none was known to have done so.
-  package let ownership: Guarded<(@Sendable () -> Instant)?> = Guarded(nil)
+  package let ownership: Callback<@Sendable () -> Instant> = Callback()
   let openBackend: OpenBackend
   /// The keys with which the nodes in this process are encrypted, if they are.
   let encryption = StorageFleet.openingWith

@@ -70,7 +70,7 @@
       }
     }
 
-    /// The latest time at which Ceph has confirmed that nobody has taken the lock over.
+    /// The latest time at which Ceph has confirmed that no other process has taken the lock over.
     var confirmedAt: Instant { confirmed.withLock { $0.at } }
 
     /// Releases the lock synchronously.

@@ -135,7 +135,7 @@
         throw error
       }
       fleet.setShared(readTimeout: Self.readTimeoutNanoseconds, atStop: atStop)
-      if let held: RADOSLock = lock.withLock({ $0 }) { fleet.ownership.withLock { $0 = { held.confirmedAt } } }
+      if let held: RADOSLock = lock.withLock({ $0 }) { fleet.ownership.current = { held.confirmedAt } }
       // Retry the nodes whose pools did not respond, because their OSDs may return.
       for node in fleet.topology.map(\.node) where fleet.startFailure(of: node)?.code == .inputOutput {
         fleet.scheduleRestart(node)

@@ -1,4 +1,3 @@
-import BorealisDatabaseServer
 import BorealisPostgreSQL
 import Testing
 

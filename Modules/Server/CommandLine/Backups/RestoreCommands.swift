@@ -191,6 +191,8 @@ private struct NewCluster {
         "this backup has no commit at LSN \(lost.after), which the lost commits follow; specify the backup of the "
           + "cluster that reported them")
     }
+    // An encrypted clone cannot keep the plaintext objects of its source, so it copies the pages to survive it.
+    let isCopied: Bool = isCopied || file.key != nil && !manifest.isEncrypted
     let (origin, rejection) = try source.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, storage: try options.address(),
       replacing: isReplacement ? definition : nil, adding: lost)

@@ -72,8 +72,8 @@
     }
     /// Kills the server, because the next writer's crash recovery loses no commit and is faster than a normal shutdown.
     ///
-    /// A writer with a full-text index first shuts down for as long as it makes progress, which stores the index. Crash recovery
-    /// would leave out the rows whose transactions were open when the index was last stored.
+    /// A writer with a full-text index first shuts down for as long as it makes progress, which stores the index.
+    /// Crash recovery would leave out the rows whose transactions were open when the index was last stored.
     func finishHandover(timeoutMilliseconds: UInt64) async {
       guard let server = database?.server else { return }
       let hasIndex: Bool? = await withTimeout(milliseconds: 5000) { [role] in
