@@ -286,11 +286,13 @@ def prompt(site: Site) -> None:
     """At the prompt of the built-in shell, Ctrl-C cancels the statement and keeps the session."""
     terminal, other_end = pty.openpty()
     sleep = "pg_sleep" if site.is_postgresql else "sleep"
+    *prefix, binary = site.tool
     command = [
+        *prefix,
         "setsid",
         "--ctty",
         "--wait",
-        *site.tool,
+        binary,
         "sql",
         "--cluster",
         site.directory,
