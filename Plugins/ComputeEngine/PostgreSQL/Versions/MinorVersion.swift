@@ -5,8 +5,9 @@ import BorealisComputeEngine
 /// A *boundary* is a minor version after whose first write the earlier ones would damage the database. All other minor
 /// versions can replace each other.
 package struct MinorVersion: Comparable, Sendable, CustomStringConvertible {
-  /// From these versions on, a composite value names the version of its type. The values of an earlier server do not,
-  /// and a later server then refuses to read them.
+  /// From these versions on, a composite value names the version of its type.
+  ///
+  /// The values of an earlier server do not, and a later server then refuses to read them.
   private static let boundaries: [MinorVersion] = [
     .init(14, 25), .init(15, 20), .init(16, 16), .init(17, 12), .init(18, 7),
   ]
