@@ -8,7 +8,7 @@ import BorealisSystem
 enum PartKind: String, CaseIterable {
   case storage, zones, engine, balancing, maxReaderLag, healthChecks, backup, encryption, readerScaling, loadHistory
   case link, recoveryPoint, writer, reader, readers, customEndpoint, inferenceModel, parallelQuery, multipleWriters
-  case setting, directory, region, proxy
+  case liveCopy, setting, directory, region, proxy
   case hostOptions = "ClusterHost.Options"
   case regionOptions = "RegionHost.Options"
 
@@ -124,6 +124,9 @@ struct GeneratedPart {
     case .parallelQuery:
       part = ParallelQuery()
       hasEffect = { $0.cluster.configuration.features.hasParallelQuery }
+    case .liveCopy:
+      part = LiveCopy()
+      hasEffect = { $0.cluster.configuration.features.allowsLiveCopy }
     case .multipleWriters:
       part = MultipleWriters()
       hasEffect = { $0.cluster.configuration.multipleWriters != nil }

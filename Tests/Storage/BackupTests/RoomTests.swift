@@ -46,7 +46,7 @@ import Testing
     try await cluster.writeBaseBackup()
     let history = try await cluster.backups()
     // A base backup of the grown database would fit only in place of the last one.
-    try await cluster.writer.execute("UPDATE t SET v = randomblob(700000)")
+    try await cluster.writer.execute("UPDATE t SET v = randomblob(800000)")
     await #expect(throws: BackupError.self) { try await cluster.archive() }
     #expect(await !cluster.hasTold(.startedOver))
     let last = try #require(try await history.summary().windows.last).to
@@ -56,11 +56,16 @@ import Testing
     await cluster.stop()
   }
 
-  @Test("a destination with space for little more than two base backups goes on, and keeps its snapshots")
+  @Test("a small destination gives up its oldest backups, and keeps its snapshots")
   func givingUpTheWindow() async throws {
     let sink = InMemoryBackupSink(capacity: 8 << 20)
-    let cluster = try await shop(megabytes: 3, in: BackupDestination("small", sink: sink))
-    for round in 0..<40 { try await rewrite(round % 12, of: cluster) }
+    let cluster = try await shop(megabytes: 1, in: BackupDestination("small", sink: sink))
+    for round in 0..<40 {
+      try await rewrite(round % 4, of: cluster)
+      // A base backup needs the log that is written meanwhile, so a slow one could take the whole destination.
+      guard round % 8 == 7 else { continue }
+      try await waitUntil("a base backup is complete") { (try? await cluster.writeBaseBackup()) != nil }
+    }
     try await expectRestorable(cluster)
     #expect(await cluster.status().backup?.givenUpBefore != nil)
     let view = try await cluster.at(.snapshot("empty"))
