@@ -275,7 +275,9 @@ actor PasswordService {
     case .endOverlap:
       try await engine.adapter.endOverlaps(engine, in: cluster)
       try await save { $0.overlapEnds = nil }
-    case nil: try await engine.adapter.endOverlaps(engine, in: cluster)
+    case nil:
+      // The step that `review` saw may have been part of a rotation that has since begun an overlap.
+      if rotation?.overlapEnds == nil { try await engine.adapter.endOverlaps(engine, in: cluster) }
     }
   }
 }
