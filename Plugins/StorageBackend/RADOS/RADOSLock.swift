@@ -174,6 +174,8 @@
 
     /// Renews the watch whenever Ceph drops it, which happens after 30 s without a heartbeat.
     private func maintainWatch() {
+      // The signal wakes only one of the two threads, which passes it on.
+      defer { ending.raise() }
       while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isFenced {
         confirm()
         if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {
@@ -195,6 +197,7 @@
     }
     /// Confirms the lock while its OSDs do not answer, because a takeover begins with an entry in the blocklist.
     private func confirmThroughMonitors() {
+      defer { ending.raise() }
       while !ending.wait(milliseconds: Self.roundMilliseconds / 2), !objects.connection.isFenced {
         let (start, last): (Instant, (at: Instant, address: String?)) = (SystemClock.now, confirmed.withLock { $0 })
         guard start > last.at.advanced(byMilliseconds: 3 * Self.roundMilliseconds / 2), let address = last.address,
