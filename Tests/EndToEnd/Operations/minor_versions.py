@@ -7,17 +7,21 @@ Usage: minor_versions.py BINARY [SCENARIO...]
 import glob
 import os
 import re
+import signal
 import subprocess
 from pathlib import Path
 
+from support import machines
 from support.checks import contains, equal, expect
-from support.credentials import without_account
+from support.credentials import REGION, without_account
 from support.hosts import Fleet, Place, fail_over
-from support.machines import isolate
+from support.ledger import ledgers
 from support.outside_postgresql import OutsidePostgreSQL
 from support.places import settle, sql, start
 from support.scenarios import run_scenarios
-from support.system import environment, free_port
+from support.service import SHOP, take_snapshot
+from support.system import environment, free_port, run
+from support.waiting import wait_until
 from support.workload import SINGLE, installation, versions
 
 OLD = "15.18"
@@ -146,9 +150,91 @@ def regions(binary: str) -> None:
         equal(sql(far, TOTAL), "60")
 
 
+def update(machine: machines.Machine) -> None:
+    """Gives a machine of a service the newer version, until it loses power."""
+    folder = machine.fleet.work / "package"
+    run(*machine.command("mount", "-t", "tmpfs", "-o", "mode=755", "none", folder))
+    run(*machine.command("ln", "-s", newer(), folder / "bin"))
+
+
+def await_outdated(fleet: machines.Fleet, *older: machines.Machine) -> None:
+    """Waits until `check` says of exactly these machines that they could not follow a writer of the newer version."""
+    command = fleet.machines[fleet.front].command(fleet.binary, "check", fleet.directory)
+
+    def named() -> set[str]:
+        said = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+        return set(re.findall(rf"Machine (\w) has version {OLD} .* cannot run the writer", said))
+
+    wait_until("the check explains the state", lambda: named() == {one.name for one in older}, 1)
+
+
+def service(binary: str) -> None:
+    """The only instance of a cluster, and that of its restore, move to the machines whose version may write."""
+    fleet = machines.Fleet(binary)
+    (fleet.work / "package").mkdir()
+    fleet.environment["PATH"] += f":{installation(OLD)}/bin:{fleet.work}/package/bin"
+    with fleet:
+        # The API accepts only a version that the leader has, so that machine is updated first, and is never lost.
+        first = fleet.leader()
+        others = [one for one in fleet.machines.values() if one is not first]
+        fleet.front = first.name
+        fleet.route()
+        login = fleet.create("shop", instances=0)
+        fleet.add_instance("shop", "shop-1", AvailabilityZone=REGION + first.name)
+        fleet.wait("shop")
+        wait_until("only the instance has a host", lambda: fleet.hosts() == [first.name], 1)
+        version = run(f"{newer()}/postgres", "--version").split()[2]
+        patch = SHOP | {"EngineVersion": version, "ApplyImmediately": True}
+        with ledgers(login, interval=0.5) as (ledger,):
+            update(first)
+            await_outdated(fleet, *others)
+            fleet.rds.modify_db_cluster(**patch)
+            refusal = wait_until("the patch ends", lambda: [one for one in fleet.events() if "not carried" in one], 1)
+            contains(refusal[0], "no second zone", "No instance was restarted")
+            equal(fleet.wait("shop")["EngineVersion"], OLD)
+
+            began = login.sql("SELECT pg_postmaster_start_time()")
+            (server,) = (pid for pid, words in first.processes().items() if words[0].endswith("/postgres"))
+            os.kill(server, signal.SIGKILL)
+            login.sees(f"SELECT pg_postmaster_start_time() > '{began}'", "t")
+            # The older version would not start if the newer one had written meanwhile.
+            equal(login.sql("SHOW server_version"), OLD)
+            ledger.advance()
+            wait_until("the former host has ended", lambda: first.name not in fleet.hosts(), 1)
+            second, last = others if fleet.hosts() == [others[0].name] else reversed(others)
+
+            update(second)
+            await_outdated(fleet, last)
+            fleet.wait("shop")
+            fleet.rds.modify_db_cluster(**patch)
+            fleet.wait("shop")
+            equal(login.sql("SHOW server_version").split()[0], version)
+            login.sql(";".join([*TABLE, INSERT]))
+            second.lose()
+            ledger.advance()
+            equal(fleet.hosts(), [first.name])
+            login.sql(INSERT)
+            equal(login.sql(TOTAL), "40")
+            await_outdated(fleet, last)
+
+        second.power_on()
+        update(second)
+        second.start()
+        fleet.wait("shop")
+        take_snapshot(fleet, "shop", "new")
+        restored = {"DBClusterIdentifier": "copy", "SnapshotIdentifier": "new", "Engine": login.engine}
+        fleet.rds.restore_db_cluster_from_snapshot(**restored)
+        fleet.add_instance("copy", "copy-1", AvailabilityZone=REGION + last.name)
+        fleet.wait("copy")
+        copy = fleet.login("copy")
+        copy.sql(INSERT)
+        equal((copy.sql("SHOW server_version").split()[0], copy.sql(TOTAL)), (version, "60"))
+        ledger.verify(copy)
+
+
 if __name__ == "__main__":
-    isolate()
+    machines.isolate()
     # The machine's own server could be on either side of the boundary, so these processes do not see it.
     for server in glob.glob("/usr/lib/postgresql/*/bin/postgres"):
         subprocess.run(["mount", "--bind", "/dev/null", server], check=True)
-    run_scenarios(volume, standby, hosts, regions, setup=without_account)
+    run_scenarios(volume, standby, hosts, regions, service, setup=without_account)
