@@ -42,6 +42,10 @@ extension StepRunner {
       catalog.update(cluster: record.id) { current in
         if let index = current.commands.firstIndex(of: command) { current.commands.remove(at: index) }
         if case .upgrade = command { current.upgrade = nil }
+        // The request has already recorded the new version, and could not be repeated if that stayed.
+        if command == .patch, failure != nil, current.majorVersion != nil, let running = plan.seen.engineVersion {
+          current.engineVersion = running
+        }
         guard case .backtrack(let id) = command else { return }
         current.update(backtrack: id, to: failure == nil ? .completed : .failed)
       }
