@@ -86,6 +86,8 @@ def with_mysql(series: str) -> str:
     return f'env PATH="{parent}/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
 
 
+# Debian's mysqldump is that of MariaDB.
+MYSQL_FIRST = 'export PATH="/opt/mysql-8.4/bin:$PWD/.build-mysql-8.4/bin:$PATH"; '
 READER_NEEDS = ("mysql", "mariadb", "mysql-clients")
 READER_SETTINGS = f'{with_mysql("8.4")} Tests/EndToEnd/Replication/reader_settings.py "$BOREALIS"'
 RANDOM_READERS = f'{with_mysql("8.4")} Tests/EndToEnd/Replication/random_readers.py "$BOREALIS" mysql mariadb'
@@ -568,10 +570,10 @@ PARTS = [
     # SQL through Borealis, compared with the engine's own client.
     Part("same-sql", PRODUCT, 30, 900, aws("same_sql.py", "postgresql --short", "Features")),
     Part("same-sql-long", LONG, 500, 3000,
-         aws("same_sql.py", 'postgresql mysql mariadb --rounds 6 --seed "$SEED"', "Features"),
+         MYSQL_FIRST + aws("same_sql.py", 'postgresql mysql mariadb --rounds 6 --seed "$SEED"', "Features"),
          needs=("mysql", "mariadb")),
     *(Part(f"same-sql-{site}", LONG, 300, 2400,
-           aws("same_sql.py", f'postgresql mysql --site {site} --rounds 3 --seed "$SEED"', "Features"),
+           MYSQL_FIRST + aws("same_sql.py", f'postgresql mysql --site {site} --rounds 3 --seed "$SEED"', "Features"),
            needs=(*AWS_MYSQL, "etcd"), needs_root=True) for site in ("hosts", "service")),
 
     # Several writers, Parallel Query and models.
