@@ -60,12 +60,12 @@ import Testing
 
   @Test func everyVersionHasALevel() throws {
     var found: Set<String> = []
-    // No earlier release reads this page, and this one accepts any version of it, so it is stored at all levels.
-    let unleveled = "VolumeHost/Rewind.swift"
+    // No earlier release reads these bytes, and this one accepts any version of them, so they are stored at all levels.
+    let unleveled = ["VolumeHost/Rewind.swift", "Global/Deliveries.swift"]
     for folder in ["Modules/Base", "Modules/Storage", "Modules/Library"] {
       let base = repositoryURL(folder)
       for name in try FileManager.default.subpathsOfDirectory(atPath: base.path) where name.hasSuffix(".swift") {
-        guard name != unleveled else { continue }
+        guard !unleveled.contains(name) else { continue }
         let file = base.appending(path: name)
         let (text, stem) = (
           try String(contentsOf: file, encoding: .utf8), file.deletingPathExtension().lastPathComponent
