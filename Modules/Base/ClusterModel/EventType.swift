@@ -212,8 +212,7 @@ extension EventType {
     case .standbyRecoveryShortened:
       Definition(
         .warning, fields: [.instance],
-        meaning: "A copy of a standby cluster, or its forced promotion, ends where the source has created a "
-          + "tablespace.")
+        meaning: "A copy of a standby cluster, or its forced promotion, ends before a record that cannot be replayed.")
     case .blueGreenProblem:
       Definition(.warning, meaning: "A blue/green standby does not follow production, or a switch has not finished.")
     case .commitsWaiting: Definition(.error, meaning: "Commits have waited for a write quorum for 5 s.")

@@ -2,6 +2,7 @@ import Borealis
 import BorealisArchive
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisMount
 import BorealisSQLShell
 import BorealisSystem
 import Foundation
@@ -10,6 +11,8 @@ import Foundation
 ///
 /// Whatever its parameters are, it runs no scheduled job, archives no WAL and replicates from no outside server.
 package struct TemporaryClone {
+  private static let (prefix, lockSuffix): (String, String) = ("borealis-past-", ".lock")
+
   package let directory: String
 
   /// Calls `body` while the clone runs, and removes the clone afterwards; `given` replaces the temporary directory.
@@ -18,8 +21,11 @@ package struct TemporaryClone {
     in given: String? = nil, adjusting adjust: (inout ClusterFile) throws -> Void = { _ in },
     _ body: (TemporaryClone) throws -> T
   ) throws -> T {
-    let name: String = "borealis-past-\(UUID().uuidString.prefix(8))"
-    let directory: String = given ?? FileManager.default.temporaryDirectory.appending(path: name).path
+    let parent: String = FileManager.default.temporaryDirectory.path
+    removeAbandoned(in: parent)
+    let directory: String = given ?? "\(parent)/\(prefix)\(UUID().uuidString.prefix(8))"
+    let lock: Int32? = given == nil ? Self.lock(directory, creates: true) : nil
+    defer { if let lock { unlock(directory, lock) } }
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     file.replication = "single"
     file.backupTo = ClusterFile.noBackup
@@ -58,6 +64,33 @@ package struct TemporaryClone {
       }
     }
     return try body(TemporaryClone(directory: directory))
+  }
+
+  /// Locks the file beside a temporary directory, which shows whether the command that uses the directory still runs.
+  private static func lock(_ directory: String, creates: Bool) -> Int32? {
+    let flags: Int32 = O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | (creates ? O_CREAT | O_EXCL : 0)
+    let file: Int32 = open(directory + lockSuffix, flags, 0o600)
+    guard file >= 0 else { return nil }
+    if flock(file, LOCK_EX | LOCK_NB) == 0 { return file }
+    close(file)
+    return nil
+  }
+  private static func unlock(_ directory: String, _ lock: Int32) {
+    if !Files.exists(directory) { unlink(directory + lockSuffix) }
+    Files.closeLocked(lock)
+  }
+  /// Removes the directories of this user's commands that were killed, unless their clones are still stopping.
+  private static func removeAbandoned(in parent: String) {
+    for name in Files.names(in: parent) where name.hasPrefix(prefix) && name.hasSuffix(lockSuffix) {
+      let directory: String = "\(parent)/\(name.dropLast(lockSuffix.count))"
+      guard Files.owner(of: directory + lockSuffix) == geteuid(), let lock = Self.lock(directory, creates: false) else {
+        continue
+      }
+      defer { unlock(directory, lock) }
+      guard Files.owner(of: directory) == geteuid() else { continue }
+      if case .held = ClusterLease.state(of: directory) { continue }
+      if FUSEMounter.removeDeadMounts(below: directory).failures.isEmpty { Files.removeAll(directory) }
+    }
   }
 
   /// Returns the problems that the engine's own check finds.

@@ -89,17 +89,34 @@ struct PSQL: DatabaseClient {
       setenv("PGPASSWORD", try engine.password(), target.isTunneled ? 1 : 0)
       return endpointTarget
     }
-    let query = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
-    let row = try ControlExecutor(directory: target.directory, endpoint: target.endpoint).rows(query).first
-    guard case .text(let folder)? = row?.first, case .text(let port)? = row?.last else {
+    let row: [SQLValue]?
+    do {
+      row = try ControlExecutor(directory: target.directory, endpoint: target.endpoint).rows(Self.loginQuery).first
+    } catch  where target.database != nil && "\(error)".contains("is not currently accepting connections") {
+      // The database `postgres` is closed, which need not keep a client out of another one.
+      setenv("PGPASSWORD", try engine.password(), 0)
+      return endpointTarget
+    }
+    let values: [String] = (row ?? []).compactMap { if case .text(let text) = $0 { text } else { nil } }
+    guard values.count == 5 else {
       throw ControlError(
         "could not determine the socket directory of endpoint '\(target.endpoint)'; "
           + "connect over TCP instead: \(target.line)"
       )
     }
-    // The appended host and port override those of the endpoint.
-    return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
+    // The appended values override those of the endpoint.
+    return zip(["host", "port", "user", "dbname", "options"], values).reduce(endpointTarget) { text, one in
+      one.1.isEmpty || one.0 == "dbname" && target.database != nil
+        ? text : "\(text) \(one.0)=\(ConnectionTarget.quoted(one.1))"
+    }
   }
+  /// Selects how the cluster's own session has logged in; its database is taken only where nothing can be written.
+  private static let loginQuery: String = """
+    SELECT current_setting('unix_socket_directories'), current_setting('port'), session_user::text,
+      CASE WHEN pg_is_in_recovery() THEN current_database()::text ELSE '' END,
+      coalesce(string_agg('-c ' || name || '=' || setting, ' '), '')
+    FROM pg_settings WHERE source = 'client' AND (name LIKE '%preload_libraries' OR name = 'event_triggers')
+    """
   /// Returns the connection string for an interactive session.
   ///
   /// The endpoint is preferred if it accepts a known password, because psql can then reconnect after a failover.

@@ -27,6 +27,13 @@ package struct ConnectionTarget: Hashable, Sendable {
   var otherDatabases: [String] = []
   /// The fallback roles for when `user` cannot log in or is not a superuser.
   var otherUsers: [String] = []
+  /// Finds another role and database after all fallbacks, if the data is a copy of an outside server.
+  var finder: LoginFinder?
+  /// Whether `finder` may replace only the role.
+  private(set) var keepsDatabase: Bool = false
+  /// Whether a superuser's session may do without the libraries and triggers of its login, if they make it fail.
+  var maySkipLoginCode: Bool = false
+  private var skipsLoginCode: Bool = false
   /// The server's major version, or 0 if it is unknown.
   var version = 0
   /// The TLS mode.
@@ -89,8 +96,20 @@ package struct ConnectionTarget: Hashable, Sendable {
     }
     return target
   }
+  /// Returns a copy of this target that connects to no other database than `name`.
+  func only(_ name: String) -> ConnectionTarget {
+    var target: ConnectionTarget = self
+    (target.database, target.otherDatabases, target.keepsDatabase) = (name, [], true)
+    return target
+  }
   /// Switches to the next role or database after a refusal, and returns false if no fallback can help.
   mutating func useNextFallback(after error: SQLError) -> Bool {
+    if maySkipLoginCode, !skipsLoginCode, error.isAnswer, !error.isAboutDatabase,
+      !["28", "53", "57"].contains(where: { error.state?.hasPrefix($0) == true })
+    {
+      skipsLoginCode = true
+      return true
+    }
     guard error.code == .engine, let state = error.state else { return false }
     // These codes mean that the role is not allowed to log in, or to set parameters that require a superuser.
     if state.hasPrefix("28") || state == "42501", !otherUsers.isEmpty {
@@ -100,7 +119,8 @@ package struct ConnectionTarget: Hashable, Sendable {
     guard !otherDatabases.isEmpty else { return false }
     // A session for a user's statements falls back only if its database does not exist. If the database merely refuses
     // connections, the statements must not run in another database.
-    guard application != OwnConnection.session.rawValue || state == SQLState.noDatabase else { return false }
+    let isChosen: Bool = application == OwnConnection.session.rawValue && database == PostgreSQLServer.ownDatabase
+    guard !isChosen || state == SQLState.noDatabase else { return false }
     database = otherDatabases.removeFirst()
     return true
   }
@@ -113,9 +133,13 @@ package struct ConnectionTarget: Hashable, Sendable {
   /// disabled because a misspelled name would prevent every login. Statement logging is off because the cluster's own
   /// statements, about ten per second, would fill the server's log.
   private var ownOptions: String {
-    guard let use = OwnConnection(rawValue: application), use != .session else { return "" }
-    var all = [
-      "session_preload_libraries=", "local_preload_libraries=", "search_path=pg_catalog", "role=none",
+    guard let use = OwnConnection(rawValue: application), use != .session || skipsLoginCode else { return "" }
+    // A login event trigger could reject the connection.
+    var all =
+      ["session_preload_libraries=", "local_preload_libraries="] + (version >= 17 ? ["event_triggers=off"] : [])
+    guard use != .session else { return all.map { " -c " + $0 }.joined() }
+    all += [
+      "search_path=pg_catalog", "role=none",
       "default_transaction_isolation=read\\ committed", "default_transaction_read_only=off",
       "default_transaction_deferrable=off", "statement_timeout=0", "idle_in_transaction_session_timeout=0",
       "lock_timeout=\(use.lockMilliseconds)", "exit_on_error=off", "log_statement=none", "log_duration=off",
@@ -123,8 +147,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       "log_disconnections=off", "datestyle=ISO",
     ]
     if version >= 14 { all.append("idle_session_timeout=0") }
-    // A login event trigger could reject the connection.
-    if version >= 17 { all += ["transaction_timeout=0", "event_triggers=off"] }
+    if version >= 17 { all.append("transaction_timeout=0") }
     return all.map { " -c " + $0 }.joined()
   }
 }

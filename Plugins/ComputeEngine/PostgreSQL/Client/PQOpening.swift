@@ -19,9 +19,20 @@ struct PQOpening {
   func open(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {
     var target = target
     while true {
-      do throws(SQLError) { return try connect(target) } catch {
-        guard target.useNextFallback(after: error) else { throw error }
+      do throws(SQLError) {
+        let connection: OpaquePointer = try connect(target)
+        // The source can give the former name of its superuser to an ordinary role.
+        guard target.finder != nil, PQparameterStatus(connection, "is_superuser").map({ String(cString: $0) }) != "on"
+        else { return connection }
+        cutter.forget()
+        PQfinish(connection)
+      } catch {
+        if target.useNextFallback(after: error) { continue }
+        guard target.finder != nil, error.isAnswer, error.code != .tooManyConnections else { throw error }
       }
+      guard let login = try target.finder?.find(for: target, until: deadline) else { continue }
+      (target.user, target.finder) = (login.user, nil)
+      if !target.keepsDatabase { target.database = login.database }
     }
   }
   private func connect(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {

@@ -12,7 +12,19 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// The directory in which each cluster has a subdirectory for its secrets and its instances.
   public let directory: String
   /// The options of the engine.
-  public private(set) var options: PostgreSQLOptions
+  public private(set) var options: PostgreSQLOptions {
+    get {
+      var options: PostgreSQLOptions = givenOptions
+      if let name = renamedSuperuser.withLock({ $0 }) { options.superuser = name }
+      return options
+    }
+    set { givenOptions = newValue }
+  }
+  private var givenOptions: PostgreSQLOptions
+  /// The name that the source of a standby cluster has given its first superuser, once the recovery has ended.
+  let renamedSuperuser: Guarded<String?> = Guarded(nil)
+  /// Stores that name durably for later processes; without it, the engine keeps the name in its options.
+  package let saveSuperuser: Callback<@Sendable (String) throws -> Void> = Callback()
   package let mounter: any FileSystemMounter
   package let directories: ServerDirectories
   let hints: ConnectionHints
@@ -23,8 +35,10 @@ public struct PostgreSQLEngine: ComputeEngine {
   let lastReplication: Guarded<[String: [ExternalReplication]]> = Guarded([:])
   /// What the writer follows, for as long as the cluster is a standby cluster.
   package let standby: Guarded<StandbyMode?> = Guarded(nil)
-  /// The WAL position at which a standby's replay has failed, because its source has created a tablespace there.
-  let tablespacePosition: Guarded<String?> = Guarded(nil)
+  /// The replay of a standby cluster's servers, which stops before a record at which one of them has failed.
+  let replay: Replay = Replay()
+  /// The position of that record.
+  var tablespacePosition: Guarded<String?> { Guarded(replay.end.map { WALPosition.text($0.position) }) }
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()
@@ -55,7 +69,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     }
     self.directory = directory
     self.mounter = mounter
-    self.options = options
+    givenOptions = options
     directories = EngineDirectories(directory)
     hints = ConnectionHints(directories)
   }

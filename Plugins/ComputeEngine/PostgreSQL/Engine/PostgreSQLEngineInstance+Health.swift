@@ -135,7 +135,7 @@ extension PostgreSQLEngineInstance {
       "[\(getpid())] borealis WARNING:  could not repair the role \(ClusterRole.name), which readers need: \(problem)")
   }
   /// Selects the fallback databases that are used if `postgres` and `template1` refuse connections.
-  private static let databaseQuery = """
+  static let databaseQuery = """
     select datname from pg_database where datallowconn and datname not in ('postgres', 'template1') order by oid limit 4
     """
   /// Terminates a reader that cannot continue replay, and returns the error for its health check.

@@ -136,7 +136,7 @@ package final class PostgreSQLEngineInstance: EngineInstance {
   func attachment() -> Attachment? { state.attachment }
   var isTerminated: Bool { state.isTerminated }
 
-  /// Connects as the superuser to the database `postgres`, or to `template1` if `postgres` does not exist.
+  /// Connects as the superuser to the database `postgres`, or to another one if `postgres` does not exist.
   package func connect() async throws(SQLError) -> any SQLConnection {
     try await ServerConnection(to: self, state) { [identifier] attachment, onCommitSent throws(SQLError) in
       try await SessionThread.connect(

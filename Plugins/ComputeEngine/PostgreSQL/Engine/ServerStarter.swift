@@ -170,7 +170,7 @@ struct ServerStarter: Sendable {
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
       if isQuiet { configuration.overrides.merge(ScheduledJobs.quietSettings) { $1 } }
       if case .following(let source) = recovery {
-        let server: PostgreSQLServer = try follow(source, configuration, on: storage)
+        let server: PostgreSQLServer = try follow(source, configuration, files, on: storage)
         register(server)
         return (server, configuration.certificates)
       }

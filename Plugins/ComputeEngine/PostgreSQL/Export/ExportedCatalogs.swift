@@ -4,6 +4,13 @@ import BorealisComputeEngine
 ///
 /// No row of a user's table is changed. All calls block.
 struct ExportedCatalogs {
+  struct Result {
+    /// The superuser with which the operator administers the server, and a database that admits it.
+    var administrator: String = ""
+    var database: String = ""
+    /// Sentences about what the operator has to know.
+    var notes: [String] = []
+  }
   /// The name that the RDS API gives the superuser, whose password users never get.
   private static let managedSuperuser: String = "rdsadmin"
   /// Drops the cluster's functions and extensions from one database, unless an object of a user depends on them.
@@ -30,13 +37,12 @@ struct ExportedCatalogs {
     """
 
   let client: AdminClient
-  /// Sentences about what the operator has to know.
-  private(set) var notes: [String] = []
+  private var notes: [String] = []
 
   init(_ client: AdminClient) { self.client = client }
 
-  /// Makes all changes, and returns the name of the superuser with which the operator administers the server.
-  mutating func prepare(checkCancellation: () throws -> Void) throws -> String {
+  /// Makes all changes.
+  mutating func prepare(checkCancellation: () throws -> Void) throws -> Result {
     // Dropping a subscription that is still copying tables would connect to the publisher, and drop slots there.
     try client.run(
       "UPDATE pg_subscription SET subconninfo = 'host=/dev/null' WHERE subname = '\(BlueGreenServer.name)'")
@@ -55,7 +61,8 @@ struct ExportedCatalogs {
       try checkCancellation()
       try removeObjects(from: database)
     }
-    return try prepareRoles()
+    let database: String = try client.texts("SELECT current_database()::text").joined()
+    return Result(administrator: try prepareRoles(), database: database, notes: notes)
   }
   private mutating func note(_ text: String, _ query: String, in database: String? = nil) throws(SQLError) {
     let names: [String] = try client.texts(query, in: database).sorted()

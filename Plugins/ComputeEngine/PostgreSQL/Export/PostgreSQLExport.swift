@@ -9,13 +9,12 @@ import BorealisSystem
 /// that the export keeps. All calls block.
 package struct PostgreSQLExport {
   private static let source: String = "/\(ServedDatabase.folder)"
-  /// The settings of the server that recovers the copy, which has no clients and no workers, and needs little memory.
-  private static let recoverySettings: [String] = [
-    "listen_addresses=", "port=5432", "unix_socket_directories=../socket", "hba_file=socket/pg_hba.conf", "ssl=off",
-    "max_worker_processes=0", "max_logical_replication_workers=0", "autovacuum=off", "archive_mode=off",
-    "synchronous_standby_names=", "shared_buffers=128MB", "huge_pages=off", "logging_collector=off",
-    "log_destination=stderr", "lc_messages=C", "restart_after_crash=off", "fsync=on", "restore_command=exit 1",
-    "hot_standby=off",
+  /// The settings of the server that recovers the copy, besides those of `Replay`; it needs little memory.
+  private static let recoverySettings: [String: String] = [
+    "port": "5432", "unix_socket_directories": "../socket", "hba_file": "socket/pg_hba.conf", "ssl": "off",
+    "shared_buffers": "128MB", "huge_pages": "off", "logging_collector": "off", "log_destination": "stderr",
+    "log_line_prefix": "%m [%p] %b ", "log_min_messages": "warning", "lc_messages": "C", "restart_after_crash": "off",
+    "fsync": "on",
   ]
 
   private let job: ExportJob
@@ -59,7 +58,8 @@ package struct PostgreSQLExport {
 
     // Replay must not create a tablespace, whose link could lead into the source's own files.
     if isStandby { chmod(data + "/pg_tblspc", 0o500) }
-    let (administrator, notes) = try recover()
+    let catalogs: ExportedCatalogs.Result = try recover()
+    let administrator: String = catalogs.administrator
     if isStandby { chmod(data + "/pg_tblspc", 0o700) }
     // `pg_resetwal` refuses a database that was not shut down cleanly.
     let arguments: [String] = ["-l", timeline + String(repeating: "0", count: 16), "-D", data]
@@ -76,12 +76,12 @@ package struct PostgreSQLExport {
     if !slots.isEmpty {
       outcome.notes.append("These replication slots are left out: \(slots.joined(separator: ", ")).")
     }
-    outcome.notes += try notes + collationNotes()
+    outcome.notes += try catalogs.notes + collationNotes()
     outcome.owner = owner
     let port: [String] = settings.values["port"].map { ["-p", $0] } ?? []
     outcome.commands = (
       [installation.program("pg_ctl"), "start", "-D", job.destination, "-l", job.destination + "/server.log"],
-      ["psql", "-h", ExportedSettings.socketDirectory] + port + ["-U", administrator, "postgres"]
+      ["psql", "-h", ExportedSettings.socketDirectory] + port + ["-U", administrator, catalogs.database]
     )
     return outcome
   }
@@ -128,8 +128,8 @@ package struct PostgreSQLExport {
     ]
   }
 
-  /// Runs crash recovery, prepares the catalogs, and shuts the server down.
-  private func recover() throws -> (administrator: String, notes: [String]) {
+  /// Runs the recovery, prepares the catalogs, and shuts the server down.
+  private func recover() throws -> ExportedCatalogs.Result {
     job.onProgress(.step("recovering the database with PostgreSQL \(installation.fullVersion)"))
     // `trust` is safe, because only the server's user and root can enter the directory of the socket.
     let folder: String = job.workDirectory + "/socket"
@@ -137,16 +137,54 @@ package struct PostgreSQLExport {
     try SystemFiles.write("local all all trust\n", to: folder + "/pg_hba.conf", mode: 0o600, owner: owner)
     try SystemFiles.give(folder, to: owner)
     let socket: SocketDirectory = try SocketDirectory(folder)
+    defer { withExtendedLifetime(socket) {} }
+    let stopped: StoppedData = StoppedData(path: data, owner: owner) { [data] name in
+      SystemFiles.bytes(of: "\(data)/\(name)", bytesMax: CatalogNames.bytesMax)
+    }
+    var (result, limits): (ExportedCatalogs.Result, [String: Int]) = (.init(), [:])
+    let replay: Replay = Replay()
+    func attempt(_ own: [String: String]) throws -> StoppedData.Outcome {
+      var target: ConnectionTarget = ConnectionTarget(
+        host: socket.path, port: 5432, user: isStandby ? job.superuser ?? "postgres" : ClusterRole.name,
+        application: OwnConnection.role.rawValue)
+      target.version = installation.version
+      target.finder = LoginFinder(first: (target.user, target.database), read: stopped.read)
+      var settings: [String: String] = Self.recoverySettings.merging(own) { $1 }
+      if isStandby {
+        limits.merge(try ControlData(of: data, by: installation, nil).minima, uniquingKeysWith: max)
+        settings.merge(limits.mapValues { "\($0)" }) { $1 }
+      }
+      settings.merge(isStandby ? Replay.endingSettings(version: installation.version) : Replay.quietSettings) { $1 }
+      return try runServer(with: settings, replay) {
+        var catalogs: ExportedCatalogs = ExportedCatalogs(AdminClient(target))
+        result = try catalogs.prepare(checkCancellation: job.checkCancellation)
+      }
+    }
+    limits["max_prepared_transactions"] = try DataRequirements(job.files).preparedTransactions
+    // A cluster's own WAL must be replayed whole.
+    try stopped.unlockingIfNeeded { try isStandby ? replay.run(in: stopped, attempt) : attempt([:]) }
+    if let end = replay.end { result.notes.append("T\(end.loss.dropFirst()).") }
+    return result
+  }
+  /// Starts a server, calls `administer` when it has become a primary, and shuts it down.
+  private func runServer(with settings: [String: String], _ replay: Replay, administer: () throws -> Void) throws
+    -> StoppedData.Outcome
+  {
     var program: Program = Program(
-      path: installation.program("postgres"), arguments: ["-D", data] + Self.recoverySettings.flatMap { ["-c", $0] },
-      user: owner, directory: job.workDirectory)
+      path: installation.program("postgres"),
+      arguments: ["-D", data] + settings.sorted(by: <).flatMap { ["-c", "\($0.key)=\($0.value)"] }, user: owner,
+      directory: job.workDirectory)
     program.signalAtDeath = SIGQUIT
-    let log: LastLines = LastLines(12)
-    let server: ChildProcess = try ChildProcess(program, onLine: { log.add($0) })
+    let log: LastLines = LastLines(24)
+    let server: ChildProcess = try ChildProcess(
+      program,
+      onLine: { line in
+        replay.note(line)
+        log.add(line)
+      })
     defer {
       server.signal(SIGQUIT)
       while server.waitForEnd(milliseconds: 1000) == nil {}
-      withExtendedLifetime(socket) {}
     }
     func failure(_ what: String) -> ServerError {
       ServerError(
@@ -154,21 +192,22 @@ package struct PostgreSQLExport {
         "\(what):\(log.lines.map { "\n  " + $0 }.joined())\nIf the log names a server parameter, override it with "
           + "--parameter NAME=VALUE. If it names a library or a locale, install that on this machine.")
     }
-    while PostmasterFile(SystemFiles.text(of: data + "/postmaster.pid") ?? "")?.isReady != true {
+    while !replay.isOver || PostmasterFile(SystemFiles.text(of: data + "/postmaster.pid") ?? "")?.isReady != true {
       try job.checkCancellation()
-      if let ending = server.waitForEnd(milliseconds: 20) { throw failure("it \(ending)") }
+      guard let ending = server.waitForEnd(milliseconds: 20) else { continue }
+      // The last lines of the log may not have been read yet.
+      _ = server.waitForEnd(milliseconds: 2000)
+      throw failure("it \(ending)")
     }
-    var target: ConnectionTarget = ConnectionTarget(
-      host: socket.path, port: 5432, user: ClusterRole.name, application: OwnConnection.role.rawValue)
-    (target.otherUsers, target.version) = ([job.superuser ?? PostgreSQLOptions().superuser], installation.version)
-    var catalogs: ExportedCatalogs = ExportedCatalogs(AdminClient(target))
-    let administrator: String
-    do { administrator = try catalogs.prepare(checkCancellation: job.checkCancellation) } catch let error as SQLError {
-      throw failure("it could not remove the cluster's roles and objects (\(error.message))")
+    var outcome: StoppedData.Outcome = .done
+    do { try administer() } catch let error as SQLError {
+      let reason: ServerError = failure("it could not remove the cluster's roles and objects (\(error.message))")
+      guard LoginFinder.isLockedOut(error) else { throw reason }
+      outcome = .lockedOut(program, reason)
     }
     server.signal(SIGINT)
     while server.waitForEnd(milliseconds: 100) == nil { try job.checkCancellation() }
     guard server.ending == .exited(0) else { throw failure("it has not shut down cleanly") }
-    return (administrator, catalogs.notes)
+    return outcome
   }
 }

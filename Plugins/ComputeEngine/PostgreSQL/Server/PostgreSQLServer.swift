@@ -23,6 +23,8 @@ package final class PostgreSQLServer: Sendable {
   /// What the configuration file contains; it is written under this lock.
   private let settingsFile: Guarded<SettingsFile>
   let commitDelay: Guarded<CommitDelay> = Guarded(CommitDelay())
+  /// The command line and the environment of the postmaster.
+  let program: Program
   private let process: ChildProcess
   private let models: ModelSocket?
   private let log: LastLines
@@ -87,6 +89,7 @@ package final class PostgreSQLServer: Sendable {
     fixedParameters = parameters.filter { $0.place == .commandLine }
     let file: SettingsFile = SettingsFile(parameters: parameters, logsPageImages: configuration.logsPageImages)
     settingsFile = Guarded(file)
+    files.awaitFormerServer()
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(file.all, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
@@ -106,6 +109,7 @@ package final class PostgreSQLServer: Sendable {
     program.environment += try files.prepareRestriction(besides: program.environment)
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
     Self.addEnvironment(of: configuration, to: &program)
+    self.program = program
     process = try ChildProcess(
       program,
       onLine: { [replication] line in
@@ -331,15 +335,26 @@ package final class PostgreSQLServer: Sendable {
   package func waitForEnd(milliseconds: UInt64) -> Bool { process.waitForEnd(milliseconds: milliseconds) != nil }
 
   /// Returns the target of an internal connection, which uses the Unix socket as the superuser without a password.
+  ///
+  /// In a standby cluster, it finds a superuser and a database, whatever the source has done with their names.
   package func ownTarget(
     database: String = PostgreSQLServer.ownDatabase, for use: OwnConnection = .session
   ) -> ConnectionTarget {
     var target = ConnectionTarget(
       host: files.socketDirectory, port: configuration.address.port, user: configuration.superuser,
       database: database, application: use.rawValue)
-    target.version = installation.version
+    (target.version, target.maySkipLoginCode) = (installation.version, use == .session)
+    if let finder = configuration.finder {
+      (target.user, target.finder) = (finder.current.user, finder)
+      guard database == Self.ownDatabase else { return target.only(database) }
+      // A user's statements return to `postgres` as soon as the source has that database again.
+      if use != .session { target.database = finder.current.database }
+      return target
+    }
     if use != .session { target.otherUsers = [ClusterRole.name] }
-    if use == .session, database == Self.ownDatabase { target.otherDatabases = ["template1"] }
+    if use == .session, database == Self.ownDatabase {
+      target.otherDatabases = configuration.databases().filter { $0 != database }
+    }
     return use.isLasting ? target : target.orElse(configuration.databases(), version: target.version)
   }
   /// The database that internal connections try first.

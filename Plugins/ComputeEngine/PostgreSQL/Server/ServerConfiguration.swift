@@ -37,6 +37,8 @@ package struct ServerConfiguration: Sendable {
   var recovery: Recovery?
   /// The outside server that a writer follows.
   var source: StandbySource? { if case .following(let source) = recovery { source } else { nil } }
+  /// Finds the login of internal connections during that recovery.
+  var finder: LoginFinder?
   /// Called as soon as the postmaster accepts signals, which is before it accepts connections.
   var onLaunch: @Sendable (PostgreSQLServer) -> Void = { _ in }
   /// Whether the data directory is discarded when the server exits.

@@ -52,6 +52,18 @@ struct ServerFiles: Sendable {
     SystemFiles.removeFiles(in: directory)
     rmdir(directory)
   }
+  /// Waits for a server that is still exiting because its process was killed, since it would remove the new socket.
+  func awaitFormerServer() {
+    // The server gives its own processes five seconds before it kills them.
+    let deadline: Instant = SystemClock.now.advanced(byMilliseconds: 7000)
+    for name in SystemFiles.names(in: socketDirectory) where name.hasSuffix(".lock") {
+      guard let pid = PostmasterFile(SystemFiles.text(of: "\(socketDirectory)/\(name)") ?? "")?.pid else { continue }
+      while SystemFiles.text(of: "/proc/\(pid)/cmdline")?.contains("_directories=\(socketDirectory)\0") == true {
+        guard SystemClock.now < deadline else { return ProcessTree.kill(pid) }
+        ThreadSignal().wait(milliseconds: 10)
+      }
+    }
+  }
   /// Removes the shared memory and the temporary socket directory of a server that was killed.
   ///
   /// - Parameter directory: The directory of the server's configuration files.
@@ -240,14 +252,14 @@ struct ServerFiles: Sendable {
   func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(ServerError) {
     // The servers may run under a numeric user ID that only this cluster uses. Such an ID has no OS account name, which
     // peer authentication needs. `trust` is used instead, which is safe because only that user and root can access the
-    // socket.
+    // socket. The same holds for all roles of a standby cluster, whose superuser can have any name.
     let method = configuration.account?.isPrivate == true ? "trust" : "peer map=borealis"
     let text = """
       # Written by Borealis. Only the server's user and root can access the socket, and they need no password for the
       # two administrative roles. The LDAP server is the cluster's process, which checks tokens and rotated passwords.
       local  all  \(Self.name(configuration.superuser))  \(method)
       local  all  \(ClusterRole.name)  \(method)
-      local  all  all  scram-sha-256
+      local  all  all  \(configuration.finder == nil ? "scram-sha-256" : "trust")
       \(configuration.clientRules(access, hasLDAP: hasLDAP).joined(separator: "\n"))
 
       """

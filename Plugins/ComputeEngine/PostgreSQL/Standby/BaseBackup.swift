@@ -19,11 +19,7 @@ struct BaseBackup {
 
   func run() throws {
     let admin: SourceSession = try SourceSession.connect(to: source)
-    if let slot = source.slot {
-      let lost: String = "FROM pg_replication_slots WHERE slot_name = '\(slot)' AND wal_status = 'lost'"
-      try admin.rows("SELECT pg_drop_replication_slot(slot_name) \(lost) AND slot_type = 'physical'")
-      _ = try admin.ensureSlot(slot)
-    }
+    let slot: String? = try holdWAL(on: admin)
     let data: SourceSession = try SourceSession(source, admin.host, isReplication: true)
     try data.send(
       data.version >= 15
@@ -31,7 +27,7 @@ struct BaseBackup {
         : "BASE_BACKUP LABEL 'borealis' PROGRESS FAST NOWAIT")
     // The checkpoint of a large server can take any time.
     let start: (position: UInt64, timeline: UInt64) = try position(in: data.nextResult { (try? check()) != nil })
-    var wal: WALStream = try WALStream(source, admin, from: start, to: target)
+    var wal: WALStream = try WALStream(source, admin, slot: slot, from: start, to: target)
     let spaces: [[String]] = try nextResult(of: data) ?? []
     guard spaces.count == 1 else { throw failure("has a tablespace; move its contents to pg_default, and drop it") }
     _ = try nextResult(of: data)
@@ -50,6 +46,29 @@ struct BaseBackup {
       guard .now < deadline else { throw failure("has stopped sending WAL") }
     }
     try target.finish()
+  }
+
+  /// Returns the slot that keeps the WAL until it has arrived, or nil if the source has no room for one.
+  ///
+  /// Unless the cluster has a slot, it is a temporary one, which ends with `admin` even if this process is killed.
+  private func holdWAL(on admin: SourceSession) throws(SQLError) -> String? {
+    if let slot = source.slot {
+      let lost: String = "FROM pg_replication_slots WHERE slot_name = '\(slot)' AND wal_status = 'lost'"
+      try admin.rows("SELECT pg_drop_replication_slot(slot_name) \(lost) AND slot_type = 'physical'")
+      _ = try admin.ensureSlot(slot)
+      return slot
+    }
+    do {
+      return try admin.texts(
+        """
+        SELECT slot_name FROM pg_create_physical_replication_slot('borealis_copy_' || pg_backend_pid(), true, true)
+        """
+      ).first
+    } catch {
+      // The source has no free slot, allows none, or has revoked the function.
+      guard error.isAnswer else { throw error }
+      return nil
+    }
   }
 
   private func receiveFiles(from data: SourceSession, total: UInt64, _ wal: inout WALStream) throws {
@@ -112,11 +131,11 @@ private struct WALStream {
   private var nextReport: ContinuousClock.Instant = .now
 
   init(
-    _ source: StandbySource, _ admin: SourceSession, from start: (position: UInt64, timeline: UInt64),
+    _ source: StandbySource, _ admin: SourceSession, slot: String?, from start: (position: UInt64, timeline: UInt64),
     to target: CopiedDirectory
   ) throws {
     session = try SourceSession(source, admin.host, isReplication: true)
-    (self.target, timeline, slot, self.admin) = (target, start.timeline, source.slot, admin)
+    (self.target, timeline, self.slot, self.admin) = (target, start.timeline, slot, admin)
     received = start.position - start.position % WALPosition.segmentBytes
     if timeline > 1, let text = try session.rows("TIMELINE_HISTORY \(timeline)").first?.last {
       try target.writeWAL(
@@ -166,7 +185,8 @@ private struct WALStream {
     try admin.rows(
       """
       SELECT pg_replication_slot_advance(slot_name, '\(position)') FROM pg_replication_slots
-      WHERE slot_name = '\(slot)' AND slot_type = 'physical' AND NOT active AND restart_lsn < '\(position)'
+      WHERE slot_name = '\(slot)' AND slot_type = 'physical' AND restart_lsn < '\(position)'
+        AND coalesce(active_pid, pg_backend_pid()) = pg_backend_pid()
       """)
   }
 }

@@ -9,6 +9,13 @@ final class CopiedDirectory {
   /// The bytes that are compared and written at a time.
   private static let batchBytes: Int = 256 << 10
   private static let blockBytes: Int = 8192
+  /// The folders that PostgreSQL itself creates, besides those of the databases.
+  private static let folders: Set<String> = [
+    "base", "global", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_logical/mappings", "pg_logical/snapshots",
+    "pg_multixact", "pg_multixact/members", "pg_multixact/offsets", "pg_notify", "pg_replslot", "pg_serial",
+    "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_subtrans", "pg_twophase", "pg_wal", "pg_wal/archive_status",
+    "pg_wal/summaries", "pg_xact",
+  ]
 
   private let files: VolumeFileSystem
   private let owner: FileOwner
@@ -16,7 +23,7 @@ final class CopiedDirectory {
   /// The file of the archive that is being received, or nil if it is left out.
   private var current: (file: OpenFile, offset: UInt64, formerSize: UInt64)?
   private var batch: [UInt8] = []
-  /// The top-level entries that were left out.
+  /// The entries that were left out, without their contents.
   private(set) var omitted: [String] = []
   /// The bytes that an earlier attempt had already stored.
   private(set) var reusedBytes: UInt64 = 0
@@ -28,17 +35,21 @@ final class CopiedDirectory {
     try makeDirectory("pg_wal")
   }
 
-  /// Returns whether a top-level entry of a data directory is data, and not configuration, a key or a log.
-  static func isData(_ name: Substring, isDirectory: Bool) -> Bool {
-    guard isDirectory else { return name == "PG_VERSION" || name == "backup_label" }
-    return name == "base" || name == "global" || name.hasPrefix("pg_") && name != "pg_log"
+  /// Returns whether an entry of a data directory is data, and not configuration, a key or a log.
+  ///
+  /// The folder that contains the entry must be data.
+  static func isData(_ path: [Substring], isDirectory: Bool) -> Bool {
+    guard isDirectory else { return path.count > 1 || path == ["PG_VERSION"] || path == ["backup_label"] }
+    let isDatabase: Bool = path.count == 2 && path[0] == "base" && path[1].allSatisfy(\.isNumber)
+    return isDatabase || path[0] == "pg_tblspc" || folders.contains(path.joined(separator: "/"))
   }
   private func takes(_ path: String, isDirectory: Bool) -> Bool {
-    let top: Substring = path.prefix { $0 != "/" }
-    let isTop: Bool = top.count == path.count
-    guard !Self.isData(top, isDirectory: isDirectory || !isTop) else { return true }
-    if isTop, path != "tablespace_map" { omitted.append(path) }
-    return false
+    let parts: [Substring] = path.split(separator: "/")
+    let first: Int? = (1...parts.count).first {
+      !Self.isData(Array(parts[..<$0]), isDirectory: isDirectory || $0 < parts.count)
+    }
+    if first == parts.count, path != "tablespace_map", path != "base/pgsql_tmp" { omitted.append(path) }
+    return first == nil
   }
 
   func add(_ part: TarReader.Part) throws(FileSystemError) {

@@ -26,12 +26,7 @@ extension ServerStarter {
   /// The settings that protect the source, and with which the server retries every second.
   private static let followingOverrides: [String: String] = [
     "hot_standby_feedback": "off", "archive_mode": "off", "wal_retrieve_retry_interval": "1s",
-    "wal_receiver_timeout": "15s",
-  ]
-  /// The settings of a server that replays the local WAL, and then becomes a primary without clients and workers.
-  static let endingOverrides: [String: String] = [
-    "restore_command": "exit 1", "hot_standby": "off", "listen_addresses": "", "max_worker_processes": "0",
-    "max_logical_replication_workers": "0", "autovacuum": "off", "archive_mode": "off", "synchronous_standby_names": "",
+    "wal_receiver_timeout": "15s", "recovery_target_action": "pause",
   ]
 
   /// Prepares the data directory of a writer, and returns how its server recovers, or nil for an ordinary database.
@@ -137,9 +132,9 @@ extension ServerStarter {
   // MARK: Following
 
   /// Starts the server of a standby cluster; `configuration` is that of an ordinary writer.
-  func follow(_ source: StandbySource, _ configuration: ServerConfiguration, on storage: EngineStorage) throws
-    -> PostgreSQLServer
-  {
+  func follow(
+    _ source: StandbySource, _ configuration: ServerConfiguration, _ files: VolumeFileSystem, on storage: EngineStorage
+  ) throws -> PostgreSQLServer {
     var configuration: ServerConfiguration = configuration
     (configuration.recovery, configuration.overrides) = (.following(source), Self.followingOverrides)
     configuration.overrides["primary_slot_name"] = source.slot
@@ -147,32 +142,41 @@ extension ServerStarter {
       onLaunch(server)
       StandbyMonitor.start(self, following: source, on: server)
     }
-    return try launchRecovery(configuration, on: storage)
+    do { return try launch(configuration, files, on: storage, replaying: engine.replay) { $0 } } catch {
+      guard let end = engine.replay.end, !storage.hasEnded else { throw error }
+      throw ServerError(
+        .notStarted, "the standby \(cluster)",
+        "cannot stop its replay where \(end.reason); \(StandbyWatch.copyRemedy). Its start has failed: \(error)")
+    }
   }
-  /// Starts a server that replays the source's WAL, up to any record that it is known to fail at.
-  private func launchRecovery(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(ServerError)
-    -> PostgreSQLServer
-  {
-    var (configuration, attempts): (ServerConfiguration, Int) = (configuration, 0)
-    configuration.onLog = { [onLog, known = engine.tablespacePosition] line in
-      if let position = StandbyLog.failedTablespace(in: line) { known.withLock { $0 = position } }
+  /// Starts servers that replay the source's WAL, until one of them gets through `body`.
+  private func launch<T>(
+    _ configuration: ServerConfiguration, _ files: VolumeFileSystem, on storage: EngineStorage,
+    replaying replay: Replay,
+    _ body: (PostgreSQLServer) throws -> T
+  ) throws -> T {
+    var configuration: ServerConfiguration = configuration
+    let data: StoppedData = try stoppedData(of: configuration, files)
+    // The login with which the standby follows is the one that the source is least likely to have removed.
+    let ofSource: [LoginFinder.Login] = configuration.source.map { [$0.login] } ?? []
+    configuration.finder = LoginFinder(
+      first: (configuration.superuser, PostgreSQLServer.ownDatabase), others: ofSource, read: data.read)
+    configuration.onLog = { [onLog] line in
+      replay.note(line)
       onLog(line)
     }
-    while true {
-      let target: String? = engine.tablespacePosition.withLock { $0 }
-      if let target {
-        configuration.overrides["recovery_target_lsn"] = target
-        configuration.overrides["recovery_target_inclusive"] = "off"
-        configuration.overrides["recovery_target_action"] = configuration.source == nil ? "promote" : "pause"
-      }
-      do { return try launch(configuration, on: storage) } catch {
-        attempts += 1
-        // A server fails if it replays the raise of a limit, but it leaves the new limit in the control file.
-        let hasLowLimit: Bool = ["insufficient parameter", "is a lower setting than"].contains {
-          error.detail.contains($0)
-        }
-        guard attempts < 8, hasLowLimit || engine.tablespacePosition.withLock({ $0 }) != target else { throw error }
-      }
+    return try replay.run(in: data) { settings in
+      configuration.overrides.merge(settings) { $1 }
+      return try body(launch(configuration, on: storage))
+    }
+  }
+  private func stoppedData(of configuration: ServerConfiguration, _ files: VolumeFileSystem) throws -> StoppedData {
+    let owner: ServiceUser? = try configuration.account?.user ?? ServiceUser.needed(configuration.serviceUser)
+    return StoppedData(path: configuration.dataDirectory, owner: owner) { name in
+      guard let file = try? files.file(at: "\(Self.data)/\(name)") else { return [] }
+      defer { try? files.close(file) }
+      let size: Int = Int(clamping: (try? files.attributes(of: file).size) ?? 0)
+      return (try? files.read(file, at: 0, count: min(size, CatalogNames.bytesMax))) ?? []
     }
   }
   /// Throws if a standby, which cannot rebuild an index, has another C library than its copy.
@@ -193,33 +197,63 @@ extension ServerStarter {
     throws
   {
     var configuration: ServerConfiguration = writer
-    (configuration.recovery, configuration.overrides, configuration.access.isClosed) = (
-      .ending, Self.endingOverrides, true
-    )
-    // A copy can have another name for its superuser, and then needs the cluster's own role to log in.
-    configuration.superuser = try StandbyRecord.read(from: files)?.superuser ?? configuration.superuser
-    let server: PostgreSQLServer = try launchRecovery(configuration, on: storage)
+    let version: Int = Int(writer.dataFile("PG_VERSION").prefix(while: \.isNumber)) ?? 0
+    let installation: PostgreSQLInstallation = try .find(version: version, in: writer.places)
+    (configuration.recovery, configuration.access.isClosed) = (.ending, true)
+    configuration.overrides = Replay.endingSettings(version: version)
+    let (data, replay): (StoppedData, Replay) = (try stoppedData(of: writer, files), Replay())
+    let isProved: Bool = try StandbyRecord.read(from: files)?.record == .promoted
+    // A promotion that has promised every commit must fail instead of ending early.
+    if isProved { configuration.overrides["recovery_target_action"] = "shutdown" }
+    try data.unlockingIfNeeded {
+      try launch(configuration, files, on: storage, replaying: replay) { server in
+        try administer(server, after: replay, in: data, on: storage)
+      }
+    }
+    if let end = replay.end { onEvent(EventNotice(.standbyRecoveryShortened, end.loss)) }
+    if try ControlData(of: data.path, by: installation, data.owner)["Data page checksum version"] != "0" {
+      _ = try ChildProcess.run(
+        Program(
+          path: installation.program("pg_checksums"), arguments: ["--disable", "-D", data.path], user: data.owner),
+        milliseconds: 600_000)
+    }
+    (writer.superuser, writer.requirements) = (engine.options.superuser, try DataRequirements(files))
+    try StandbyRecord.remove(from: files)
+  }
+  /// Waits until a server has become a primary, gives it what an ordinary cluster needs, and shuts it down.
+  private func administer(
+    _ server: PostgreSQLServer, after replay: Replay, in data: StoppedData, on storage: EngineStorage
+  )
+    throws -> StoppedData.Outcome
+  {
     defer { server.terminate() }
-    try engine.makeRole(of: cluster, on: PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 60_000))
-    if let position = engine.tablespacePosition.withLock({ $0 }) {
-      let text: String = "the database lacks the source's commits from \(position) on, where it created a tablespace"
-      onEvent(EventNotice(.standbyRecoveryShortened, text))
+    while !replay.isOver, !server.waitForEnd(milliseconds: 10), !storage.hasEnded {}
+    var outcome: StoppedData.Outcome = .done
+    do { if replay.isOver { try adoptNames(of: server) } } catch {
+      guard LoginFinder.isLockedOut(error) else { throw error }
+      outcome = .lockedOut(server.program, error)
     }
     server.beginStop()
     let deadline: ContinuousClock.Instant = .now + .seconds(600)
     while !server.waitForEnd(milliseconds: 200), !storage.hasEnded, .now < deadline {}
-    let owner: ServiceUser? = try configuration.account?.user ?? ServiceUser.needed(configuration.serviceUser)
-    let control: ControlData = try ControlData(of: configuration.dataDirectory, by: server.installation, owner)
-    guard !server.isRunning, control["Database cluster state"] == "shut down" else {
+    let control: ControlData = try ControlData(of: data.path, by: server.installation, data.owner)
+    guard replay.isOver, !server.isRunning, control["Database cluster state"] == "shut down" else {
       throw ServerError(.notStarted, "the recovery of \(cluster)", "has not ended\(server.logExcerpt)")
     }
-    if control["Data page checksum version"] != "0" {
-      let arguments: [String] = ["--disable", "-D", configuration.dataDirectory]
-      _ = try ChildProcess.run(
-        Program(path: server.installation.program("pg_checksums"), arguments: arguments, user: owner),
-        milliseconds: 600_000)
-    }
-    writer.requirements = try DataRequirements(files)
-    try StandbyRecord.remove(from: files)
+    return outcome
+  }
+  /// Creates the cluster's role, and makes the source's first superuser that of the cluster.
+  private func adoptNames(of server: PostgreSQLServer) throws {
+    let session: PQSession = try PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 60_000)
+    defer { session.close() }
+    func texts(_ query: String) throws -> [String] { try session.query(query, parameters: []).map { try $0.get(0) } }
+    try engine.makeRole(of: cluster, on: session)
+    _ = try session.execute(StoppedData.unlocking, parameters: [])
+    engine.hints.note(databases: try texts(PostgreSQLEngineInstance.databaseQuery), of: cluster)
+    guard let name = try texts("SELECT rolname::text FROM pg_authid WHERE oid = 10").first,
+      ![engine.options.superuser, ClusterRole.name].contains(name), let save = engine.saveSuperuser.current
+    else { return }
+    try save(name)
+    engine.renamedSuperuser.withLock { $0 = name }
   }
 }

@@ -117,6 +117,14 @@ final class SourceSession {
   }
 }
 
+extension StandbySource {
+  /// The user and the database of the URI.
+  var login: LoginFinder.Login {
+    let values: [String: String] = hosts.first.flatMap { target($0).custom?.values } ?? [:]
+    return (values["user"] ?? "", values["dbname"] ?? "")
+  }
+}
+
 /// A position in PostgreSQL's WAL.
 enum WALPosition {
   /// The size of a WAL segment, which is the only one that a cluster supports.

@@ -21,9 +21,10 @@ package final class AdminClient {
   private var sessions: [String: PQSession] = [:]
 
   package convenience init(_ engine: PostgreSQLEngine, cluster: String, at address: EngineAddress) throws(ServerError) {
-    self.init(
+    let client: AdminClient = AdminClient(
       at: address, password: try engine.directories.clusterPassword(of: cluster),
       authority: engine.certificateAuthority(of: cluster))
+    self.init(client.target.orElse(engine.hints.databases(of: cluster), version: engine.hints.version(of: cluster)))
   }
   /// Creates a client for a server whose secrets are on another machine; `authority` is the path of its CA certificate.
   package init(at address: EngineAddress, password: String, authority: String?) {
@@ -40,7 +41,7 @@ package final class AdminClient {
   /// The password with which another server of the same cluster can connect as this client does.
   var password: String { target.password ?? "" }
 
-  /// Runs statements, by default in `postgres` or else `template1`, and returns the rows of the last one.
+  /// Runs statements, by default in `postgres` or else in any database, and returns the rows of the last one.
   @discardableResult
   func run(_ sql: String, _ parameters: String..., in database: String? = nil) throws(SQLError) -> [SQLRow] {
     try session(in: database).query(sql, parameters: parameters.map(SQLValue.text))
@@ -49,8 +50,11 @@ package final class AdminClient {
     let key: String = key(of: database)
     if let session = sessions[key], !session.isLost { return session }
     var target = target
-    if target.custom == nil {
-      (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
+    if target.custom == nil, let database {
+      target = target.only(database)
+    } else if target.custom == nil, target.finder == nil {
+      let names: [String] = ["postgres", "template1", target.database] + target.otherDatabases
+      target = target.orElse(CatalogNames.withoutRepetitions(names), version: target.version)
     }
     let session = try PQSession(target, instance: target.custom?.title, timeoutMilliseconds: 60_000)
     let setup: String = (target.custom == nil ? Self.superuserSetup : ConnectionString.setup) + Self.setup
