@@ -53,6 +53,17 @@ struct ConnectionString: Hashable, Sendable {
     all["client_encoding"] = "UTF8"
     return all.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
   }
+  /// The options with which `pg_dump` and `pg_restore` connect.
+  var arguments: [String] {
+    let pairs: [String] = values.sorted { $0.key < $1.key }.map { "\($0.key)=\(ConnectionTarget.quoted($0.value))" }
+    return ["--no-password", "--dbname=" + pairs.joined(separator: " ")]
+  }
+  /// The same server and user, in a database that is not this one.
+  var inOtherDatabase: ConnectionString {
+    var other: ConnectionString = self
+    other.values["dbname"] = values["dbname"] == "postgres" ? "template1" : "postgres"
+    return other
+  }
   var client: AdminClient {
     var target = ConnectionTarget(host: values["host"] ?? "", port: UInt16(values["port"] ?? "") ?? 5432, user: "")
     target.custom = self

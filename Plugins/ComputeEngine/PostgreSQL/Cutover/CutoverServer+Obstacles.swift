@@ -40,7 +40,8 @@ extension CutoverServer {
       """
       SELECT format('the user %I cannot close the database; grant it the role %s', current_user, datdba::regrole)
         FROM pg_database WHERE datname = current_database() AND NOT pg_has_role(datdba, 'USAGE')
-      UNION ALL SELECT DISTINCT format('the user %I cannot end the sessions of %I; close them%s', current_user, rolname,
+      UNION ALL SELECT DISTINCT format('the user %I cannot end the sessions of %I%s; close them%s', current_user, rolname,
+          ' (' || nullif(backend_type, 'client backend') || ')',
           CASE WHEN NOT rolsuper THEN ', or grant it pg_signal_backend' END)
         FROM \(SourceLock.clients) AND NOT \(SourceLock.canEnd)
       """)
@@ -51,7 +52,7 @@ extension CutoverServer {
     try client.texts(
       """
       SELECT 'DDL, roles and privileges are not replicated; make every change on both servers until the switch'
-      UNION ALL SELECT format('the materialized view %s is neither replicated nor compared; refresh it on the target',
+      UNION ALL SELECT format('the rows of the materialized view %s are not replicated; refresh it on the target',
         c.oid::regclass) FROM \(Self.userRelations) AND relkind = 'm'
       UNION ALL SELECT format('these tables of extensions are not compared, so copy any rows of your own: %s',
           string_agg(c.oid::regclass::text, ', ' ORDER BY relname))
@@ -79,7 +80,7 @@ extension CutoverServer {
         ? "the target lacks \(name); create it there" : "\(name) has other columns on the target; make them equal"
     }
     if columns["the table \(Self.name).marker"] == nil {
-      found.append("the source lacks the table \(Self.name).marker; create it as the migration guide shows")
+      found.append("the source lacks the table \(Self.name).marker; begin with `borealis cutover prepare`")
     }
     let unpublished: [String] = try obstaclesInPublication()
     return try found + (unpublished.isEmpty ? obstaclesInSubscription(of: target) : unpublished)
@@ -87,7 +88,7 @@ extension CutoverServer {
   private func obstaclesInPublication() throws(SQLError) -> [String] {
     let publication: String = "pg_publication WHERE pubname = '\(Self.name)'"
     guard try !client.run("SELECT FROM \(publication)").isEmpty else {
-      return ["the source lacks the publication \(Self.name); create it as the migration guide shows"]
+      return ["the source lacks the publication \(Self.name); begin with `borealis cutover prepare`"]
     }
     // Row filters and column lists exist since version 15.
     return try client.texts(
@@ -106,7 +107,7 @@ extension CutoverServer {
   }
   private func obstaclesInSubscription(of target: CutoverServer) throws(SQLError) -> [String] {
     let query: String = """
-      SELECT subenabled, coalesce(subslotname, '')::text
+      SELECT subenabled, coalesce(subslotname, '')::text, \(target.version >= 16 ? "substream = 'p'" : "false")
       FROM \(Self.subscriptions) AND subname = '\(Self.name)' AND subpublications = '{\(Self.name)}'
       """
     guard let subscription = try target.client.run(query).first else {
@@ -114,6 +115,10 @@ extension CutoverServer {
     }
     guard try subscription.get(0, as: Bool.self) else {
       return ["the subscription is disabled; unless the target is in use, run ALTER SUBSCRIPTION \(Self.name) ENABLE"]
+    }
+    // A parallel worker writes before the source has committed, and could not be told apart from a client.
+    guard try !subscription.get(2, as: Bool.self) else {
+      return ["the subscription applies changes in parallel; run ALTER SUBSCRIPTION \(Self.name) SET (streaming = off)"]
     }
     let slot: String = """
       SELECT FROM pg_replication_slots
@@ -124,56 +129,30 @@ extension CutoverServer {
     }
     var states: [String: String] = [:]
     let listing: String = """
-      SELECT srrelid::regclass::text, srsubstate::text FROM pg_subscription_rel
+      SELECT \(ObjectKind.unquoted("srrelid::regclass::text")), srsubstate::text FROM pg_subscription_rel
       WHERE srsubid IN (SELECT subid FROM pg_stat_subscription WHERE subname = '\(Self.name)')
       """
     for row in try target.client.run(listing) {
       states[try row.get(0, as: String.self)] = try row.get(1, as: String.self)
     }
-    let tables: [String] = try client.texts("SELECT c.oid::regclass::text FROM \(terms.relations) AND relkind = 'r'")
+    let tables: [String] = try client.texts(
+      "SELECT \(ObjectKind.unquoted("c.oid::regclass::text")) FROM \(terms.relations) AND relkind = 'r'")
     return tables.sorted().filter { states[$0] != "r" }.prefix(20).map { table in
       states[table] == nil
         ? "the subscription lacks the table \(table); run ALTER SUBSCRIPTION \(Self.name) REFRESH PUBLICATION"
         : "the table \(table) is still being copied; if that does not end, the target's log shows why"
     }
   }
-  /// Describes the differences from `target` that change no row.
-  func notes(on target: CutoverServer) throws(SQLError) -> [String] {
-    // The column of the ICU or built-in locale has a different name in each version, or is missing.
-    let locale: String = """
-      concat_ws(' and ', datcollate, nullif(datctype, datcollate), to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale')
-      """
-    let (own, other) = (try property(locale), try target.property(locale))
-    let isSame: Bool = own.lowercased().filter { $0 != "-" } == other.lowercased().filter { $0 != "-" }
-    let sorting: String = "the source has the locale \(own), and the target \(other), so text can sort differently"
-    return try (isSame ? [] : [sorting])
-      + differences(between: ownObjects(), and: target.ownObjects()).map { "\($0), and DDL is not replicated" }
-  }
 
   private func property(_ expression: String) throws(SQLError) -> String {
     try client.texts("SELECT (\(expression))::text FROM pg_database d WHERE datname = current_database()").first ?? ""
   }
-  private func columnsByRelation() throws(SQLError) -> [String: String] {
-    let query: String = """
-      SELECT format('the %s %s', CASE relkind WHEN 'S' THEN 'sequence' ELSE 'table' END, c.oid::regclass),
-        ARRAY(SELECT ROW(attname, format_type(atttypid, atttypmod), attgenerated)::text FROM pg_attribute
-          WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND relkind = 'r' ORDER BY attname)::text
-      FROM \(terms.relations) AND relkind IN ('r', 'S')
-      """
-    var found: [String: String] = [:]
-    for row in try client.run(query) { found[try row.get(0, as: String.self)] = try row.get(1, as: String.self) }
-    return found
-  }
-  /// Returns the objects without those whose owners and privileges differ between any two kinds of server.
-  private func ownObjects() throws(SQLError) -> [String: String] {
-    let query: String = """
-      SELECT CASE classid WHEN 'pg_proc'::regclass THEN format('the function %s', objid::regprocedure)
-        WHEN 'pg_class'::regclass THEN format('the relation %s', objid::regclass)
-        WHEN 'pg_type'::regclass THEN format('the type %s', objid::regtype) END FROM pg_depend WHERE deptype = 'e'
-      """
-    let ofExtensions: Set<String> = Set(try client.texts(query))
-    return try objects(in: database).filter { name, _ in
-      !ofExtensions.contains(name) && !name.hasPrefix("the ownership of ") && !name.hasPrefix("the privileges of ")
-    }
+  private func columnsByRelation() throws(SQLError) -> [String: [String: Inventory.Value]] {
+    let column: String = "concat_ws(' ', quote_ident(attname), format_type(atttypid, atttypmod), attgenerated)"
+    let kind: ObjectKind = ObjectKind(
+      "format('the %s %s', CASE relkind WHEN 'S' THEN 'sequence' ELSE 'table' END, c.oid::regclass)",
+      from: "\(terms.relations) AND relkind IN ('r', 'S')",
+      [ObjectKind.Property("columns", "CASE relkind WHEN 'r' THEN \(CatalogScope.columns(column)) END")])
+    return try client.inventory(of: [kind]).objects
   }
 }

@@ -3,7 +3,7 @@ import BorealisSystem
 
 /// The source or the target of a cutover: one database of any server, and a user who need not be a superuser.
 struct CutoverServer: ReplicatedServer {
-  /// The name of the publication, the subscription and the marker's schema, all of which the user creates.
+  /// The name of the publication, the subscription and the marker's schema.
   static let name: String = "borealis_cutover"
   /// The SQL condition that the relation `c` belongs to an extension, which creates and fills it on each server.
   static let isOfExtension: String = """
@@ -15,10 +15,16 @@ struct CutoverServer: ReplicatedServer {
     SELECT pid FROM pg_stat_subscription
     WHERE subname = '\(name)' AND relid IS NULL AND subid IN (SELECT srsubid FROM pg_subscription_rel)
     """
+  /// The objects that move. An extension creates its own on each server, in the version that it has there.
+  static let scope: CatalogScope = CatalogScope(
+    ignoredSchemas: "^pg_|^information_schema$|^\(name)$", ignoredGrantees: MovedRoles.ofProvider,
+    hasExtensionMembers: false)
 
   let connection: ConnectionString
   let client: AdminClient
   let database: String
+  /// The major version.
+  let version: Int
   var databases: [String] { [database] }
   var title: String { connection.title }
   let terms: ReplicationTerms = ReplicationTerms(
@@ -31,6 +37,7 @@ struct CutoverServer: ReplicatedServer {
     let client: AdminClient = connection.client
     (self.connection, self.client) = (connection, client)
     database = try client.texts("SELECT current_database()::text").first ?? ""
+    version = try client.majorVersion()
     func require(_ condition: String, _ problem: String) throws(SQLError) {
       guard try client.run("SELECT WHERE \(condition)").isEmpty else { return }
       throw SQLError(.invalidArgument, problem, instance: connection.title)
@@ -42,6 +49,25 @@ struct CutoverServer: ReplicatedServer {
     try require(
       "pg_try_advisory_lock(hashtextextended('\(Self.name)', 0))",
       "the database is in use by another `borealis cutover`, or is both the source and the target")
+  }
+
+  /// Creates the table whose updates show how far replication has come.
+  func createMarker() throws(SQLError) {
+    try client.run(
+      """
+      CREATE SCHEMA IF NOT EXISTS \(Self.name);
+      CREATE TABLE IF NOT EXISTS \(Self.name).marker (id int PRIMARY KEY, token text)
+      """)
+  }
+  /// Publishes the tables, unless an earlier attempt has done so.
+  ///
+  /// The publication lists them, because only a superuser can publish `FOR ALL TABLES` on a self-hosted server.
+  func publish() throws(SQLError) {
+    try createMarker()
+    guard try client.run("SELECT FROM pg_publication WHERE pubname = '\(Self.name)'").isEmpty else { return }
+    let tables: [String] = try client.texts(
+      "SELECT 'ONLY ' || c.oid::regclass FROM \(terms.relations) AND relkind = 'r'")
+    try client.run("CREATE PUBLICATION \(Self.name) FOR TABLE \(tables.joined(separator: ", "))")
   }
 
   /// Returns a digest that changes with any DDL that can alter rows or their replication, even if it is reverted.
@@ -58,7 +84,7 @@ struct CutoverServer: ReplicatedServer {
     let query: String = """
       SELECT concat(sum(hashtextextended(version, 0)), ARRAY(\(Self.worker))) FROM (\(versions)) o (version)
       """
-    return try client.texts(query) + [digestOfDefinitions()]
+    return try client.texts(query)
   }
   /// Describes the clients that have an uncommitted write in a table, or are waiting to make one.
   func openWrites() throws(SQLError) -> [String] {
