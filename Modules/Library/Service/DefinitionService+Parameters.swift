@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
+import BorealisPostgreSQL
 import BorealisSystem
 import Foundation
 
@@ -14,6 +15,8 @@ package struct ParameterReport: Codable, Sendable {
   package var localParameters: [String: String]
   /// The parameters for which the writer uses a value from `ALTER SYSTEM` instead.
   package var overridden: [String] = []
+  /// The values that the running database has taken from the source of a standby cluster.
+  package var adopted: [String: String]?
 
   /// Describes the parameters of a file.
   package init(_ file: ClusterFile, revision: Int? = nil) {
@@ -61,6 +64,7 @@ extension DefinitionService {
   func parameterReport() async -> ParameterReport {
     let snapshot = await snapshot()
     var report = ParameterReport(snapshot.accepted, revision: snapshot.definition.revision)
+    report.adopted = (engine?.engine as? PostgreSQLEngine)?.adoptedParameters
     let parameters = snapshot.accepted.engineParameters
     // A paused cluster is not queried, because the query would resume it.
     guard !parameters.isEmpty, let query = engine?.adapter.overriddenParametersQuery,

@@ -43,7 +43,8 @@ package final class StandbySetup: Sendable {
     }
     guard file.isBegun == true || copiesAgain else { return prepared.withLock { $0 = StandbyMode(source) } }
     LineWriter.output.add("Checking the source \(source.title).")
-    let survey: SourceSurvey.Outcome = try SourceSurvey.run(source)
+    let survey: SourceSurvey.Outcome = try SourceSurvey.run(
+      source, parameters: file.engineParameters, directory: ShellWord.quoted(directory))
     if file.isBegun == true, let version = file.initialVersion, version != survey.version {
       throw ControlError("cannot use --engine-version \(version), because the source has \(survey.version); omit it")
     }

@@ -37,6 +37,7 @@ struct ParametersCommand: ParsableCommand {
     let revision: Int?
     let parameters: [String: String]
     let localParameters: [String: String]
+    let adoptedParameters: [String: String]
     let overriddenByAlterSystem: [String]
     let pendingRestart: [String: [String]]
     let problems: [String]
@@ -106,21 +107,26 @@ struct ParametersCommand: ParsableCommand {
     }
     pending = pending.filter { !$0.value.isEmpty }
     let problems = status?.definitionProblems ?? []
+    let adopted: [String: String] = report.adopted ?? [:]
     guard !json else {
       let output = Output(
         revision: report.revision, parameters: report.parameters, localParameters: report.localParameters,
-        overriddenByAlterSystem: report.overridden, pendingRestart: pending, problems: problems)
+        adoptedParameters: adopted, overriddenByAlterSystem: report.overridden, pendingRestart: pending,
+        problems: problems)
       return print(try JSONText.checked(output))
     }
     let all = Set(report.parameters.keys).union(report.localParameters.keys).union(pending.values.joined())
+      .union(adopted.keys)
     let rows = (action == .list ? all.sorted() : changes.keys.sorted()).map { name in
       let waiting = pending.filter { $0.value.contains(name) }.keys.sorted()
       var notes: [String] = []
       if let local = report.localParameters[name] { notes.append("'\(local)' in this directory (localParameters)") }
+      if adopted[name] != nil { notes.append("adopted from the source") }
       if report.overridden.contains(name) { notes.append("overridden by ALTER SYSTEM") }
       if !waiting.isEmpty { notes.append("pending restart of \(waiting.joined(separator: ", "))") }
       if notes.isEmpty { notes.append(status == nil ? "applies at the next start" : "applied") }
-      return [name, report.parameters[name] ?? "(default)", notes.joined(separator: "; ")].map(printable)
+      return [name, report.parameters[name] ?? adopted[name] ?? "(default)", notes.joined(separator: "; ")].map(
+        printable)
     }
     print(
       rows.isEmpty

@@ -144,7 +144,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       "default_transaction_deferrable=off", "statement_timeout=0", "idle_in_transaction_session_timeout=0",
       "lock_timeout=\(use.lockMilliseconds)", "exit_on_error=off", "log_statement=none", "log_duration=off",
       "log_min_duration_statement=-1", "log_min_duration_sample=-1", "log_transaction_sample_rate=0",
-      "log_disconnections=off", "datestyle=ISO",
+      "log_disconnections=off", "datestyle=ISO", "standard_conforming_strings=on",
     ]
     if version >= 14 { all.append("idle_session_timeout=0") }
     if version >= 17 { all.append("transaction_timeout=0") }

@@ -236,7 +236,8 @@ struct ServerStarter: Sendable {
     configuration.encryptsLocally = options.encryptsLocally
     (configuration.access, configuration.secrets) = (engine.access.current, engine.directories.folder(of: cluster))
     configuration.parameters = engine.parameters.current
-    if !isNew, case .writer = storage { configuration.requirements = try DataRequirements(files) }
+    configuration.adopted = try AdoptedParameters(files)
+    if !isNew { configuration.requirements = try DataRequirements(files) }
     configuration.diskCapacity = options.freeSpace?().total
     configuration.serviceUser = options.serviceUser
     configuration.places = options.places
@@ -293,7 +294,10 @@ struct ServerStarter: Sendable {
         // Unlike `ALTER ROLE`, this does not fail if the superuser has another name in the restored data.
         let name = engine.options.superuser
         _ = try session.execute(
-          "UPDATE pg_authid SET rolpassword = $1 WHERE rolname = $2",
+          """
+          UPDATE pg_authid SET rolpassword = $1, rolvaliduntil = CASE WHEN rolvaliduntil > now() THEN rolvaliduntil END
+          WHERE rolname = $2
+          """,
           parameters: [.text(try session.verifier(of: superuser, for: name)), .text(name)])
       }
     } catch {

@@ -28,7 +28,7 @@ struct ExportedSettings {
   /// Derives the settings.
   ///
   /// - Parameters:
-  ///   - required: The values with which the data was written.
+  ///   - required: The values with which the data was written, and the adopted ones.
   ///   - parameters: The cluster's parameters.
   ///   - original: The cluster's `postgresql.auto.conf`.
   ///   - overrides: The parameters that are taken as they are.
@@ -37,7 +37,7 @@ struct ExportedSettings {
     required: [String: String], parameters: [String: String], altered original: String, overrides: [String: String],
     version: Int
   ) {
-    values.merge(required) { $1 }
+    values.merge(required) { own, needed in Int(own) ?? 0 > Int(needed) ?? 0 ? own : needed }
     for (name, value) in parameters.sorted(by: <) where !name.hasPrefix("borealis.") && overrides[name] == nil {
       if Self.omitted.contains(name) { disabled.append(Self.line(name, value)) } else { values[name] = value }
     }

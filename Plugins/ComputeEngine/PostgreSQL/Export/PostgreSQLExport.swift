@@ -109,9 +109,14 @@ package struct PostgreSQLExport {
   }
   private func settings(for control: ControlData) throws -> ExportedSettings {
     var limits: [String: Int] = control.minima.filter { $0.key != "max_wal_senders" }
-    let prepared: Int = try DataRequirements(job.files).preparedTransactions
+    let (needs, adopted): (DataRequirements, AdoptedParameters) = try (.init(job.files), .init(job.files))
+    let prepared: Int = needs.preparedTransactions
+    limits.merge(adopted.limits, uniquingKeysWith: max)
+    let origins: String = DataRequirements.originLimit(version: installation.version)
+    if needs.origins > limits[origins] ?? 10 { limits[origins] = needs.origins }
     limits["max_prepared_transactions"] = max(prepared, limits["max_prepared_transactions"] ?? 0)
     var required: [String: String] = limits.mapValues { "\($0)" }
+    required.merge(adopted.values(for: installation)) { $1 }
     if try job.files.hasOwnTablespaces() { required["allow_in_place_tablespaces"] = "on" }
     return ExportedSettings(
       required: required, parameters: installation.supported(among: job.parameters, in: PostgreSQLInstallation.places),

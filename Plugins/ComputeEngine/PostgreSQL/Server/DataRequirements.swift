@@ -1,14 +1,16 @@
 import BorealisClusterModel
 import BorealisFileSystem
 
-/// The replication slots and prepared transactions of a database, which need certain parameters for a server to start.
+/// The replication slots, origins and prepared transactions of a database, without room for which no server starts.
 ///
-/// Those parameters are raised automatically when a writer starts. A failover, a backtrack or a restore therefore
+/// Their limits are raised automatically when a server starts. A failover, a backtrack or a restore therefore
 /// succeeds even if the parameters were lowered after the data was written.
 package struct DataRequirements: Sendable {
   private var slots = 0
   private var logicalSlots = 0
   var preparedTransactions = 0
+  /// The replication origins that had a position at the last checkpoint.
+  var origins: Int = 0
   var hasPhysicalSlots: Bool { slots > logicalSlots }
 
   /// The parameters that the data can constrain.
@@ -22,6 +24,11 @@ package struct DataRequirements: Sendable {
   ///
   /// The OID is zero for a physical slot.
   private static let databaseOffset: UInt64 = 80
+
+  /// Returns the parameter that limits the replication origins, of which each subscription has one.
+  static func originLimit(version: Int) -> String {
+    version >= 18 ? "max_active_replication_origins" : "max_replication_slots"
+  }
 
   init() {}
   package init(slots: Int, logicalSlots: Int, preparedTransactions: Int) {
@@ -39,6 +46,9 @@ package struct DataRequirements: Sendable {
       }
     }
     preparedTransactions = try entries(in: "pg_twophase").count { $0.type == .file }
+    // The file has 16 bytes for each origin, between a magic number and a checksum.
+    let positions: String = "/\(ServedDatabase.folder)/pg_logical/replorigin_checkpoint"
+    if try files.has(positions) { origins = Int(try files.attributes(at: positions).size / 16) }
     // A name with a dot is that of a slot whose creation or removal was interrupted.
     for slot in try entries(in: "pg_replslot") where slot.type == .directory && !slot.name.bytes.contains(46) {
       // A slot whose file cannot be opened is skipped, and any resulting problem is left to the server. The server
@@ -65,8 +75,13 @@ package struct DataRequirements: Sendable {
   }
   /// Returns `parameters` with the values that the data needs, and describes each change to `warn`.
   func raise(_ parameters: [ServerParameter], warn: (String) -> Void = { _ in }) -> [ServerParameter] {
-    parameters.map { parameter in
-      guard let (needed, reason) = shortfall(of: parameter.name, parameter.value) else { return parameter }
+    let originLimit: String? = [18, 17].map(Self.originLimit).first { name in parameters.contains { $0.name == name } }
+    return parameters.map { parameter in
+      var found: (needed: String, reason: String)? = shortfall(of: parameter.name, parameter.value)
+      if parameter.name == originLimit, Int(found?.needed ?? parameter.value) ?? .max < origins {
+        found = ("\(origins)", "the database has that many replication origins")
+      }
+      guard let (needed, reason) = found else { return parameter }
       warn(
         "\(parameter.name) is '\(needed)' instead of '\(parameter.value)', because \(reason); "
           + "set it with `borealis parameters` to remove this warning")

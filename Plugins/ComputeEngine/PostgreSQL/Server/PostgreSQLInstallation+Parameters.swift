@@ -13,7 +13,7 @@ extension PostgreSQLInstallation {
     return Dictionary(table.map { ($0.name, $0.value) }) { $1 }
   }
 
-  /// The cached results of `accepts`, by the program and its arguments.
+  /// The cached results of `runs`, by the program and its arguments.
   private static let answers = Guarded<[[String]: Bool]>([:])
 
   /// Returns whether this version accepts a parameter, or nil if running `postgres` gave no answer.
@@ -25,8 +25,21 @@ extension PostgreSQLInstallation {
     // The value is checked only if it looks like a keyword or a number. Other values may be secrets, and the check
     // would put them on the command line of `postgres`, which every OS user can read.
     let isWord = value.count <= 32 && value.allSatisfy { $0.isLetter || $0.isNumber || "_-.,".contains($0) }
-    let arguments =
-      ["-C", name, "-D", "/", "-c", "config_file=/dev/null"] + (isWord ? ["-c", "\(name)=\(value)"] : [])
+    return runs(with: ["-C", name] + (isWord ? ["-c", "\(name)=\(value)"] : []), remembersRefusal: true)
+  }
+  /// Returns those of some parameters whose values this version accepts on this machine; blocks.
+  ///
+  /// The values appear on a command line, so they must not be secret.
+  func accepted(among parameters: [String: String]) -> [String: String] {
+    func accepts(_ some: [String: String]) -> Bool {
+      // A locale or a time zone can be installed at any time.
+      let arguments: [String] = some.sorted(by: <).flatMap { ["-c", "\($0.key)=\($0.value)"] }
+      return runs(with: ["-C", "port"] + arguments, remembersRefusal: false) != false
+    }
+    return parameters.isEmpty || accepts(parameters) ? parameters : parameters.filter { accepts([$0.key: $0.value]) }
+  }
+  private func runs(with options: [String], remembersRefusal: Bool) -> Bool? {
+    let arguments: [String] = options + ["-D", "/", "-c", "config_file=/dev/null"]
     let key = [directory, fullVersion] + arguments
     if let known = Self.answers.withLock({ $0[key] }) { return known }
     var isAccepted = true
@@ -36,7 +49,7 @@ extension PostgreSQLInstallation {
       guard error.detail.contains("FATAL:") else { return nil }
       isAccepted = false
     }
-    Self.answers.withLock { [isAccepted] in $0[key] = isAccepted }
+    if isAccepted || remembersRefusal { Self.answers.withLock { [isAccepted] in $0[key] = isAccepted } }
     return isAccepted
   }
   /// Returns the names of the parameters that this version rejects and another installed major version accepts; blocks.

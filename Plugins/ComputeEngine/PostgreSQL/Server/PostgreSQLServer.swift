@@ -83,11 +83,14 @@ package final class PostgreSQLServer: Sendable {
     settings.hasParallelQuery = configuration.features.hasParallelQuery
     let hasModels = !configuration.features.models.isEmpty
     if hasModels { settings.extensionPath = ModelExtension.parameter(of: installation, in: files.directory) }
-    if isStandby { settings.minima = try ControlData(of: data, by: installation, owner).minima }
+    if isStandby { settings.minima = try Self.minima(configuration, installation, owner) }
+    settings.adoptedLimits = configuration.adopted.limits
     self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
-    let file: SettingsFile = SettingsFile(parameters: parameters, logsPageImages: configuration.logsPageImages)
+    let file: SettingsFile = SettingsFile(
+      parameters: parameters, adopted: configuration.adopted.values(for: installation, isInRecovery: isStandby),
+      logsPageImages: configuration.logsPageImages)
     settingsFile = Guarded(file)
     files.awaitFormerServer()
     ServerFiles.removeLeftovers(notedIn: files.directory)
@@ -140,6 +143,15 @@ package final class PostgreSQLServer: Sendable {
     if !program.inheritedDescriptors.isEmpty { program.environment += ["BOREALIS_HAS_SHARED_MEMORY=1"] }
     if program.inheritedDescriptors.count > 2 { program.environment += ["BOREALIS_HAS_LOCAL_CACHE=1"] }
   }
+  /// Returns the limits that a server needs in order to replay the WAL of another one.
+  private static func minima(
+    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ owner: ServiceUser?
+  ) throws(ServerError) -> [String: Int] {
+    var minima: [String: Int] = try ControlData(of: configuration.dataDirectory, by: installation, owner).minima
+    let (name, origins): (String, Int) = configuration.adopted.originsForReplay(version: installation.version)
+    if configuration.recovery != nil { minima[name] = origins }
+    return minima
+  }
   /// Returns the parameters with which a server starts.
   private static func parameters(
     _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ settings: ServerSettings,
@@ -161,6 +173,13 @@ package final class PostgreSQLServer: Sendable {
   }
   /// Rewrites the configuration file and makes the server reload it.
   func reload(_ parameters: [ServerParameter]) throws(ServerError) { try changeSettings { $0.parameters = parameters } }
+  /// The parameters of the configuration file and of the command line.
+  var parameters: [ServerParameter] { settingsFile.withLock { $0.all } }
+  /// Gives the server of a standby cluster the values that its source now has; the limits need a restart.
+  func adopt(_ adopted: AdoptedParameters) throws(ServerError) {
+    let values: [String: String] = adopted.values(for: installation, isInRecovery: true)
+    if settingsFile.withLock({ $0.adopted }) != values { try changeSettings { $0.adopted = values } }
+  }
   /// Turns `full_page_writes` on, unless the user has set it.
   func logPageImages() throws(ServerError) {
     if !configuration.logsPageImages { try changeSettings { $0.logsPageImages = true } }

@@ -62,6 +62,8 @@ package struct ServerConfiguration: Sendable {
   var secrets: SecretFolder?
   /// The server parameters that the user has set.
   package var parameters: [String: String] = [:]
+  /// The parameters that the database has taken from the source of a standby cluster.
+  var adopted: AdoptedParameters = AdoptedParameters()
   /// The parameters that override all others, including those of `ALTER SYSTEM`, for as long as the server runs.
   var overrides: [String: String] = [:]
   /// The OIDs of the databases that admit only the master user at the start, and the reason that other clients get.

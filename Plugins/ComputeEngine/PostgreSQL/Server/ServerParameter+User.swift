@@ -59,6 +59,7 @@ extension ServerParameter {
   static var restricted: Set<String> {
     Set(managed.keys).union(constrained.map(\.name)).union(least.map(\.name))
   }
+  static let usersReason: String = "set by the user"
   private static let on = ["on", "true", "yes", "1"]
   private static let off = ["off", "false", "no", "0"]
 
@@ -77,7 +78,7 @@ extension ServerParameter {
     var all = table(settings)
     for (name, value) in user.sorted(by: { $0.key < $1.key }) {
       try check(name, value)
-      var chosen = ServerParameter(name: name, value: value, reason: "set by the user")
+      var chosen = ServerParameter(name: name, value: value, reason: usersReason)
       if name == ScheduledJobs.parameter {
         // Schedulers do not start during recovery, so a reader need not restart when the value changes.
         if settings.isTransient { continue }

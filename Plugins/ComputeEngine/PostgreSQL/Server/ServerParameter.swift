@@ -33,6 +33,8 @@ struct ServerSettings: Sendable {
   var mayHaveOwnTablespaces = false
   /// The minimum parameter values for a reader's server, from the writer's control file.
   var minima: [String: Int] = [:]
+  /// The adopted limits, to which the cluster's own values are raised.
+  var adoptedLimits: [String: Int] = [:]
   /// The interval at which a recovering server logs its progress.
   var progressMilliseconds = 10_000
   /// The minimum capacity of the instance, or nil if its size is fixed.
@@ -69,10 +71,21 @@ extension ServerParameter {
 
   /// The parameters that every server of a cluster gets, in the order in which they are written.
   static func table(_ settings: ServerSettings) -> [ServerParameter] {
-    durability(settings) + damage + volume + log(settings) + tablespaces(settings) + replication + streaming(settings)
+    let all: [ServerParameter] =
+      durability(settings) + damage + volume + log(settings) + tablespaces(settings) + replication + streaming(settings)
       + memory(settings) + features(settings) + operation(settings) + access(settings) + keepalives + language
+    return (all + origins(settings)).map { own in
+      guard let limit = settings.adoptedLimits[own.name], Int(own.value) ?? .max < limit else { return own }
+      return ServerParameter(name: own.name, value: "\(limit)", reason: AdoptedParameters.reason, place: own.place)
+    }
   }
 
+  /// Returns the limit of the replication origins, for the versions in which it is not that of the slots.
+  private static func origins(_ settings: ServerSettings) -> [ServerParameter] {
+    guard settings.version >= 18 else { return [] }
+    let name: String = DataRequirements.originLimit(version: settings.version)
+    return [ServerParameter(name: name, value: "10", reason: "the PostgreSQL default")]
+  }
   private static func features(_ settings: ServerSettings) -> [ServerParameter] {
     let path = [settings.extensionPath].compactMap(\.self)
     guard settings.hasParallelQuery else {

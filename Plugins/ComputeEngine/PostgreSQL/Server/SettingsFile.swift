@@ -4,6 +4,8 @@
 struct SettingsFile: Sendable {
   /// The cluster's parameters and those of the user.
   var parameters: [ServerParameter]
+  /// The adopted values, which replace only the cluster's own.
+  var adopted: [String: String] = [:]
   /// Whether `full_page_writes` is on, unless the user has set it.
   var logsPageImages: Bool = false
   /// The automatic `commit_delay` in microseconds, or 0 for none.
@@ -17,7 +19,11 @@ struct SettingsFile: Sendable {
   ///
   /// A user who has chosen a delay gets no automatic `commit_siblings` either, which would change what that delay does.
   var all: [ServerParameter] {
-    let parameters: [ServerParameter] = parameters.map { logsPageImages && $0 == .noPageImages ? .pageImages : $0 }
+    var parameters: [ServerParameter] = parameters.map { logsPageImages && $0 == .noPageImages ? .pageImages : $0 }
+    parameters.removeAll { adopted[$0.name] != nil && $0.reason != ServerParameter.usersReason }
+    for (name, value) in adopted.sorted(by: <) where !parameters.contains(where: { $0.name == name }) {
+      parameters.append(ServerParameter(name: name, value: value, reason: AdoptedParameters.reason))
+    }
     if let value = upstream?.connection {
       return parameters + [ServerParameter(name: "primary_conninfo", value: value, reason: "the cluster's source")]
     }

@@ -112,6 +112,7 @@ extension ServerStarter {
       throw ServerError(
         .notStarted, subject, "was interrupted: \(error.message); correct that, and repeat the command to continue")
     }
+    try survey.settings.write(to: files)
     // The version and the database cannot change at once, so no server may start on what a crash in between leaves.
     let collation: CollationRecord? = survey.collationVersion.map { CollationRecord(version: $0) }
     if try files.has(Self.data), try CollationRecord.read(from: files) != collation {

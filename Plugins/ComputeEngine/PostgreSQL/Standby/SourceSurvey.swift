@@ -10,6 +10,7 @@ package struct SourceSurvey {
     package let superuser: String
     /// The version of glibc on which the order of the indexes depends, if there is one.
     let collationVersion: String?
+    let settings: SourceSettings
     /// Sentences about what will differ from the source.
     package let notes: [String]
   }
@@ -21,40 +22,41 @@ package struct SourceSurvey {
       'WAL pages of ' || wal_block_size, 'WAL segments of ' || bytes_per_wal_segment / 1048576 || ' MB',
       'names of ' || max_identifier_length, max_index_columns || ' index columns') FROM pg_control_init()
     """
-  /// Selects the provider, the locale and ICU's version, through JSON because the columns depend on the version.
-  private static func databaseLocales(version: Int) -> String {
-    let icu: String = """
-      UNION SELECT 'i', coalesce(to_jsonb(d)->>'datlocale', to_jsonb(d)->>'daticulocale'),
-        pg_database_collation_actual_version(oid) FROM pg_database d WHERE datlocprovider = 'i'
-      """
-    return "SELECT 'c', unnest(ARRAY[datcollate, datctype])::text, '' FROM pg_database " + (version >= 15 ? icu : "")
-  }
-  private static let usedLocales: String = """
-    SELECT DISTINCT collprovider,
-      coalesce(to_jsonb(c)->>'colllocale', to_jsonb(c)->>'colliculocale', collcollate::text),
-      CASE WHEN collprovider = 'i' THEN pg_collation_actual_version(oid) END
-    FROM pg_collation c WHERE collprovider IN ('c', 'i')
-      AND oid IN (SELECT attcollation FROM pg_attribute UNION SELECT unnest(indcollation::oid[]) FROM pg_index)
+  /// Selects the ICU locales and their versions, through JSON because the columns depend on the version.
+  private static let icuOfDatabases: String = """
+    SELECT coalesce(to_jsonb(d)->>'datlocale', to_jsonb(d)->>'daticulocale'), pg_database_collation_actual_version(oid)
+    FROM pg_database d WHERE datlocprovider = 'i'
     """
-  private static let libraries: String = "SELECT DISTINCT probin FROM pg_proc WHERE prolang = 13 AND probin IS NOT NULL"
-  /// The parameters on which applications or extensions usually depend.
-  private static let parameterQuery: String = """
-    SELECT name || '=' || setting FROM pg_settings WHERE setting IS DISTINCT FROM boot_val AND name IN ('TimeZone',
-      'IntervalStyle', 'default_transaction_isolation', 'max_connections', 'max_locks_per_transaction',
-      'max_prepared_transactions', 'shared_preload_libraries', 'standard_conforming_strings', 'wal_level', 'work_mem')
+  private static let icuOfCollations: String = """
+    SELECT coalesce(to_jsonb(c)->>'colllocale', to_jsonb(c)->>'colliculocale', collcollate::text),
+      pg_collation_actual_version(oid) FROM pg_collation c WHERE collprovider = 'i' AND \(SortOrder.isUsed)
     """
   static let hasMD5Password: String = "rolcanlogin AND starts_with(rolpassword, 'md5')"
   private static let catalogTimeout: Duration = .seconds(300)
 
   private let source: StandbySource
   private let session: SourceSession
+  private let server: PostgreSQLServer
   private let local: AdminClient
-  var obstacles: [String] = []
-  var notes: [String] = []
-  var locales: Set<[String]> = []
+  private var needs: CatalogNeeds
+  private var obstacles: [String] = []
+  private var notes: [String] = []
+  private var icuLocales: Set<[String]> = []
+  private var orders: [SortOrder] = []
+
+  private init(_ source: StandbySource, _ session: SourceSession, _ server: PostgreSQLServer) throws(SQLError) {
+    (self.source, self.session, self.server) = (source, session, server)
+    local = AdminClient(server.ownTarget(for: .role))
+    needs = try CatalogNeeds(of: server.installation, PQSession(server.ownTarget(for: .role)).texts)
+  }
 
   /// Throws if the source cannot be followed.
-  package static func run(_ source: StandbySource) throws -> Outcome {
+  ///
+  /// - Parameters:
+  ///   - source: The source.
+  ///   - parameters: The parameters that the user has set in the cluster.
+  ///   - directory: The cluster's directory as a word of the shell.
+  package static func run(_ source: StandbySource, parameters: [String: String], directory: String) throws -> Outcome {
     let subject: String = "the source \(source.title) cannot be followed"
     do {
       let session: SourceSession = try SourceSession.connect(to: source)
@@ -63,9 +65,8 @@ package struct SourceSurvey {
       defer { SystemFiles.removeAll(work) }
       let server: PostgreSQLServer = try startServer(version: session.version, in: work)
       defer { server.stop() }
-      var survey: SourceSurvey = SourceSurvey(
-        source: source, session: session, local: AdminClient(server.ownTarget(for: .role)))
-      let outcome: Outcome = try survey.examine()
+      var survey: SourceSurvey = try SourceSurvey(source, session, server)
+      let outcome: Outcome = try survey.examine(parameters: parameters, directory: directory)
       guard survey.obstacles.isEmpty else {
         throw ServerError(
           .unusableData, subject, "nothing was copied" + survey.obstacles.map { "\n  - " + $0 }.joined())
@@ -97,7 +98,7 @@ package struct SourceSurvey {
     return try PostgreSQLServer(configuration)
   }
 
-  private mutating func examine() throws -> Outcome {
+  private mutating func examine(parameters: [String: String], directory: String) throws -> Outcome {
     let (theirs, ours): (String, String) = try (
       session.texts(Self.buildQuery).joined(), local.texts(Self.buildQuery).joined()
     )
@@ -121,61 +122,71 @@ package struct SourceSurvey {
       UNION ALL SELECT format('the slot %I is logical or in use; choose another name', slot_name)
       FROM pg_replication_slots WHERE slot_name = '\(source.slot ?? "")' AND (active OR slot_type = 'logical')
       """)
-    locales = Set(try session.rows(Self.databaseLocales(version: session.version)))
     try examineDatabases()
-    let collationVersion: String? = try compareLocales()
+    obstacles += needs.obstacles
+    try compareICU()
+    let collationVersion: String? = try compareGlibc()
+    try compareOrders()
     let superuser: String = try session.texts("SELECT rolname FROM pg_roles WHERE oid = 10").joined()
+    let settings: SourceSettings = try SourceSettings(of: source, on: session)
+    describe(settings, parameters: parameters, directory: directory)
     try describeDifferences(superuser: superuser)
-    return Outcome(version: session.version, superuser: superuser, collationVersion: collationVersion, notes: notes)
+    return Outcome(
+      version: session.version, superuser: superuser, collationVersion: collationVersion, settings: settings,
+      notes: notes)
   }
 
   private mutating func examineDatabases() throws(SQLError) {
-    var (libraries, unlogged, unread): (Set<String>, [String], [String]) = ([], [], [])
-    for name in try session.texts(
-      "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1")
-    {
+    if session.version >= 15 { icuLocales = Set(try session.rows(Self.icuOfDatabases)) }
+    for name in try session.texts(CatalogNeeds.databaseQuery) {
       let database: SourceSession
       do { database = try SourceSession(source, session.host, database: name) } catch {
-        guard error.isAnswer else { throw error }
-        unread.append(name)
+        // libpq itself gives up if the rules for this database ask for a password or a method that it lacks.
+        guard error.isAnswer || error.code == .engine else { throw error }
+        needs.unread.append(name)
         continue
       }
-      locales.formUnion(try database.rows(Self.usedLocales, timeout: Self.catalogTimeout))
-      libraries.formUnion(try database.texts(Self.libraries, timeout: Self.catalogTimeout))
-      let tables: String = "SELECT oid::regclass FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'"
-      unlogged += try database.texts(tables, timeout: Self.catalogTimeout).map { "\(name).\($0)" }
+      func query(_ sql: String) throws(SQLError) -> [[String]] { try database.rows(sql, timeout: Self.catalogTimeout) }
+      try needs.examine(name, query)
+      icuLocales.formUnion(try query(Self.icuOfCollations))
+      orders += try SortOrder.sample("\(SortOrder.isUsed) OR \(SortOrder.ofDatabases)", except: orders, query)
     }
-    let folder: String = try local.texts("SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'").joined()
-    for library in libraries.sorted() where !PostgreSQLInstallation.hasLibrary(library, in: folder) {
-      obstacles.append(
-        "it uses the library \(library), which is not in \(folder); install its extension on this machine")
-    }
-    note("These databases refuse the user, so their libraries, collations and tables were not checked", unread)
-    note(
-      "These unlogged tables cannot be read on a standby, and will be empty in clones and after a promotion", unlogged)
   }
 
-  /// Returns the version of glibc if the order of any text depends on it.
-  private mutating func compareLocales() throws -> String? {
-    var usesGlibc: Bool = false
-    for (index, row) in locales.sorted(by: { $0.lexicographicallyPrecedes($1) }).enumerated() {
-      let (isICU, locale): (Bool, String) = (row[0] == "i", row[1])
-      guard isICU || !["c", "posix", "c.utf-8", "c.utf8"].contains(locale.lowercased()) else { continue }
-      usesGlibc = usesGlibc || !isICU
+  private mutating func compareICU() throws(SQLError) {
+    for (index, row) in icuLocales.sorted(by: { $0.lexicographicallyPrecedes($1) }).enumerated() {
       do throws(SQLError) {
-        guard isICU else {
-          try local.run("SELECT set_config('lc_time', $1, true)", locale)
-          continue
-        }
-        try local.run("CREATE COLLATION public.c\(index) (provider = icu, locale = \(AdminClient.literal(locale)))")
+        try local.run("CREATE COLLATION public.c\(index) (provider = icu, locale = \(AdminClient.literal(row[0])))")
         let ours: String = try local.texts("SELECT collversion FROM pg_collation WHERE collname = 'c\(index)'").joined()
-        if ours != row[2] { obstacles.append(Self.mismatch("the ICU locale \(locale)", theirs: row[2], ours: ours)) }
+        if ours != row[1] { obstacles.append(Self.mismatch("the ICU locale \(row[0])", theirs: row[1], ours: ours)) }
       } catch {
         guard error.isAnswer else { throw error }
-        obstacles.append("it uses the locale \(locale), which this machine lacks (\(error.message)); install it")
+        obstacles.append("it uses the locale \(row[0]), which this machine lacks (\(error.message)); install it")
       }
     }
-    guard usesGlibc else { return nil }
+  }
+  /// Sorts the sample in each of the source's locales and encodings.
+  private mutating func compareOrders() throws(SQLError) {
+    var databases: [String] = []
+    for (index, order) in orders.enumerated() where !needs.locales.missing.contains(order.locale) {
+      let database: String = order.encoding
+      if !databases.contains(database) {
+        let encoding: String = AdminClient.literal(order.encoding)
+        try local.run("CREATE DATABASE \(database.asSQLIdentifier) TEMPLATE template0 LOCALE 'C' ENCODING \(encoding)")
+        databases.append(database)
+      }
+      try local.run("CREATE COLLATION public.s\(index) (locale = \(AdminClient.literal(order.locale)))", in: database)
+      guard try local.texts(SortOrder.digestQuery(collation: "public.s\(index)"), in: database) != [order.digest] else {
+        continue
+      }
+      obstacles.append("it sorts text in the locale \(order.locale) differently from this machine, \(Self.wrongRows)")
+    }
+  }
+  /// Returns the version of glibc if the order of any text depends on it.
+  private mutating func compareGlibc() throws -> String? {
+    guard needs.locales.used.contains(where: { !["c", "posix", "c.utf-8", "c.utf8"].contains($0.lowercased()) }) else {
+      return nil
+    }
     let ofDatabases: String =
       "UNION SELECT pg_database_collation_actual_version(oid) FROM pg_database WHERE datlocprovider = 'c'"
     let query: String = """
@@ -190,10 +201,26 @@ package struct SourceSurvey {
   }
   private static func mismatch(_ subject: String, theirs: String, ours: String) -> String {
     "it sorts with \(subject) of \(theirs.isEmpty ? "an unknown version" : "version " + theirs), and this machine with "
-      + "\(ours), so indexes could return wrong rows; use a machine with the same operating system, or `borealis cutover`"
+      + "\(ours), \(wrongRows)"
   }
+  private static let wrongRows: String =
+    "so indexes could return wrong rows; use a machine with the same operating system, or `borealis cutover`"
 
+  private mutating func describe(_ settings: SourceSettings, parameters: [String: String], directory: String) {
+    let adopted: [String: String] = AdoptedParameters(settings).values(for: server.installation)
+    note(
+      "The cluster follows the source's limits, such as max_connections, and adopts these parameters",
+      adopted.filter { parameters[$0.key] == nil }.map { "\($0.key)='\($0.value)'" })
+    notes += settings.differences(on: server, user: parameters, directory: directory)
+    note("These parameters concern the source's machine or durability, and are not adopted", settings.machineNames)
+  }
   private mutating func describeDifferences(superuser: String) throws(SQLError) {
+    if try session.texts(SourceSettings.mayReadFiles) != ["t"] {
+      notes.append(
+        "The user may not read the source's configuration files, so parameters there that no loaded library defines, "
+          + "such as app.tenant, were not compared.")
+    }
+    notes += needs.notes
     if let slot = source.slot {
       notes.append(
         "The slot \(slot) makes the source keep its WAL while this cluster is stopped or behind, which can fill the "
@@ -204,32 +231,20 @@ package struct SourceSurvey {
         "Without a slot, a new copy is needed if the standby falls behind by more than the source's wal_keep_size (\(size))."
       )
     }
-    if try session.texts("SELECT has_table_privilege('pg_authid', 'SELECT')") == ["t"] {
-      let names: [String] = try session.texts("SELECT rolname FROM pg_authid WHERE \(Self.hasMD5Password)")
-      if !names.isEmpty { notes.append(Self.note(onMD5Roles: names) + ".") }
-    } else {
-      notes.append(
-        "Roles with MD5 passwords cannot log in. The user cannot list them, so an event names them after the copy.")
-    }
-    let slots: String = "FROM pg_replication_slots WHERE NOT temporary AND slot_name <> '\(source.slot ?? "")'"
-    note("These replication slots are not copied", try session.texts("SELECT slot_name \(slots)"))
+    notes.append("pg_hba.conf is not copied. Every client logs in with a SCRAM password.")
+    notes += try LockedOutRoles.notes { [session] sql throws(SQLError) in try session.rows(sql) }
     note("These subscriptions are disabled in clones", try session.texts("SELECT subname FROM pg_subscription"))
-    note(
-      "No parameter is copied, so set those that you need with `borealis parameters`",
-      try session.texts(Self.parameterQuery))
     if try session.texts("SHOW data_checksums") == ["on"] {
       notes.append("Data checksums are turned off in clones and at the promotion, because the volume has its own.")
     }
     notes.append(
-      "The superuser \(superuser) gets a new password in clones and at the promotion. Other passwords are kept.")
+      "The superuser \(superuser) gets a new password in clones, and that of --password-file at the promotion. Other "
+        + "passwords are kept.")
   }
   private mutating func note(_ text: String, _ names: [String]) {
-    if !names.isEmpty { notes.append("\(text): \(Self.list(names)).") }
+    if let note = sentence(text, names, limit: .max) { notes.append(note) }
   }
   static func note(onMD5Roles names: [String]) -> String {
-    "These roles have MD5 passwords, and cannot log in until the source gives them SCRAM passwords: \(list(names))"
-  }
-  private static func list(_ names: [String]) -> String {
-    names.sorted().prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
+    "These roles have MD5 passwords, and cannot log in until the source gives them SCRAM passwords: \(names)"
   }
 }
