@@ -1,6 +1,7 @@
 import BorealisBackup
 import BorealisCore
 import BorealisSystem
+import BorealisVolumeHost
 
 /// The destination and the retention period of a cluster's continuous backup.
 ///
@@ -47,8 +48,8 @@ public struct Backup: ClusterPart {
   /// It is called when a writer starts and when the cluster stops, and may block. A cluster directory saves these
   /// values for commands that use the backup while the cluster is not running.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
-  /// Receives the last LSN of the volume before a writer or an archiver uses it, and returns a reason to refuse that.
-  package var objection: (@Sendable (_ end: LSN) async -> String?)?
+  /// Receives the volume before a writer or an archiver uses it, and returns a reason to refuse that.
+  package var objection: (@Sendable (Volume, _ isFailover: Bool) async -> String?)?
   /// Lets tests change settings of the archiver that have no public option.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 

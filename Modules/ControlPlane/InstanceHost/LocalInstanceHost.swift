@@ -91,9 +91,10 @@ package final class LocalInstanceHost: InstanceHost {
     let archiver = LogArchiverHost(
       new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.event($0)) })
     // The archiver is created first, so that the nodes keep the unarchived log meanwhile.
-    if let reason = await archiving.objection?(new.vdl) {
+    if let reason = await archiving.objection?(new, previous != nil || state.withLock { !$0.running.isEmpty }) {
       await onThread { new.close() }
-      throw .backup(BackupError(.refused, reason))
+      // Hosts repeat the attempt, and report it, like that of an engine which cannot start.
+      throw .engine(EngineError(.cannotStart, InstanceIdentifier(cluster), reason))
     }
     let former = state.withLock { state in
       defer { (state.writer, state.archiver) = (new, archiver) }

@@ -88,7 +88,8 @@ package struct ServiceCheck: Sendable {
     if cluster.placement?.lacksQuorum == true {
       return "two machines have lost their copies; `aws rds describe-events` names them and the remedy"
     }
-    let cause: String? = cluster.failure ?? supervisor.views?.failure(of: cluster.id)
+    let cause: String? =
+      cluster.failure ?? cluster.placement?.rollback ?? supervisor.views?.failure(of: cluster.id)
     return cause.map { hosts.describing($0, of: cluster) } ?? "`aws rds describe-events` shows the cause"
   }
   private func check(_ cluster: ClusterRecord, in catalog: Catalog) async -> [HealthCheck.Finding] {

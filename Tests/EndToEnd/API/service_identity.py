@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import subprocess
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from service_operations import attempt, findings
@@ -257,6 +258,50 @@ def outdated_machines(fleet: Fleet) -> None:
     login.sees("SELECT sum(n) FROM t", "15")
 
 
+def rolled_back_machines(fleet: Fleet) -> None:
+    """After a rollback of all machines, a cluster accepts no writes, and both remedies of its message work."""
+    login, machines = create_archived(fleet), list(fleet.machines.values())
+
+    def restart(action: Callable[[Machine], object]) -> None:
+        for machine in machines:
+            machine.lose()
+        for machine in machines:
+            action(machine)
+            machine.boot()
+        fleet.route()
+        fleet.leader()
+
+    restart(lambda machine: run("cp", "-a", machine.root, fleet.work / f"disk-{machine.name}"))
+    login.sees("SELECT sum(n) FROM t", "7")
+    login.sql("INSERT INTO t VALUES (8)")
+    ended = datetime.datetime.now(datetime.UTC)
+    wait_until("the row is archived", lambda: fleet.cluster("orders").get("LatestRestorableTime", ended) > ended)
+    restart(lambda machine: (shutil.rmtree(machine.root), (fleet.work / f"disk-{machine.name}").rename(machine.root)))
+    (event, *_) = wait_until("it is reported", lambda: [one for one in fleet.events() if "has failed, b" in one], 1)
+    equal(fleet.cluster("orders")["Status"], "failed")
+    contains(attempt(fleet, "check", fleet.directory).stdout, "was rolled back")
+
+    # The refusal also holds on another machine.
+    lost = fleet.machines[fleet.hosts()[0]]
+    fleet.route(avoiding=lost.name)
+    lost.lose()
+    wait_until("the instance has moved", fleet.hosts, 1)
+    lost.boot()
+    source = {"SourceDBClusterIdentifier": "orders", "UseLatestRestorableTime": True}
+    fleet.leader()
+    fleet.rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier="restored", **source)
+    fleet.add_instance("restored", "restored-1")
+    fleet.wait("restored")
+    equal(fleet.login("restored").sql("SELECT sum(n) FROM t"), "15")
+    equal(fleet.cluster("orders")["Status"], "failed")
+
+    (command,) = re.findall(r"`borealis (claim [^`]*)`", event)
+    fleet.leader().borealis(*command.replace("DIR", str(fleet.directory)).split())
+    login.sees("SELECT sum(n) FROM t", "7")
+    wait_until("the cluster is available", lambda: fleet.cluster("orders")["Status"] == "available", 1)
+    await_health(fleet)
+
+
 def former_leader(fleet: Fleet) -> None:
     """What a leader has left of a cluster neither starts nor changes the backup, and `status` names the leader."""
     fleet.create("shop")
@@ -283,5 +328,5 @@ def former_leader(fleet: Fleet) -> None:
 
 if __name__ == "__main__":
     isolate()
-    rebuilds = late_machine, isolated_machine, outdated_machines
+    rebuilds = late_machine, isolated_machine, outdated_machines, rolled_back_machines
     run_scenarios(removed_founder, new_address, expired_authority, former_leader, *rebuilds, setup=Fleet)

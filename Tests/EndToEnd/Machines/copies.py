@@ -7,7 +7,9 @@ The scenarios `returning` and `slow_link` count bytes in network namespaces, so 
 import argparse
 import json
 import os
+import re
 import shutil
+import subprocess
 import sys
 import time
 from pathlib import Path
@@ -102,6 +104,50 @@ def rolled_back(fleet: Fleet) -> None:
     expect("commits are missing" not in place.ask("events"), "lost commits were reported although none are lost")
 
 
+def left_backup(refusal: str) -> str:
+    return re.findall(r"was rolled back.*--leave-backup (\w+)", refusal)[0]
+
+
+def all_rolled_back(fleet: Fleet) -> None:
+    """No host writes after all machines have returned to an older state, unless an operator decides so each time."""
+    fleet.backup = f"{fleet.work}/backups"
+    fleet.join()
+
+    def restart(action) -> None:
+        for machine in fleet.machines:
+            machine.kill()
+        for machine in fleet.machines:
+            action(machine.root)
+            machine.start()
+
+    def refusal() -> str:
+        restart(lambda root: (shutil.rmtree(root), subprocess.run(["cp", "-a", root + ".old", root], check=True)))
+        fleet.until("the check names the cause", lambda: "--leave-backup" in first.ask("check", fails=None))
+        return first.ask("check", fails=True)
+
+    for machine in fleet.machines:
+        machine.start()
+    first = fleet.whole()
+    sql(first, "CREATE TABLE t (n BIGINT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+    first.ask("backups commits")
+    restart(lambda root: subprocess.run(["cp", "-a", root, root + ".old"], check=True))
+    sql(fleet.whole(), "INSERT INTO t VALUES (2)")
+    first.ask("backups commits")
+    for number in (3, 4):
+        said, lines = refusal(), sum(one.said("host").count("was rolled back") for one in fleet.machines)
+        fleet.until(
+            "another host has refused",
+            lambda lines=lines: sum(one.said("host").count("was rolled back") for one in fleet.machines) > lines,
+        )
+        first.ask("claim", "--as", "original", "--leave-backup", left_backup(said))
+        writer = fleet.whole()
+        sql(writer, f"INSERT INTO t VALUES ({number})")
+        expect(rows(writer) == [1, number], "the volume is not the older state")
+    restored = fleet.place("restored")
+    fleet.tool("restore", fleet.backup, restored.directory, "--replace", "--backup", left_backup(said))
+    expect(rows(restored.up()) == [1, 2], "the former backup lacks the later commit")
+
+
 def lost_commits(fleet: Fleet) -> None:
     """Only machine b has two commits when it returns: they are reported, saved, and can be restored."""
     place = start(fleet)
@@ -115,12 +161,15 @@ def lost_commits(fleet: Fleet) -> None:
     place.stop()
     place.up()
     for number in (2, 3):
+        place.ask("backups commits")
         sql(place, f"INSERT INTO t VALUES ({number}) ON CONFLICT DO NOTHING")
     for process in (place, a, b):
         process.kill()
     roll_back(a, copy)
     for machine in (a, c):
         machine.start("node")
+    # The backup has at least the first of the two commits, so the operator has to give them up.
+    place.ask("claim", "--as", "original", "--leave-backup", left_backup(place.ask("up", fails=True)))
     place.up()
     sql(place, "INSERT INTO t VALUES (4) ON CONFLICT DO NOTHING")
     expect(rows(place) == [1, 4], "the scenario has not lost the commits")
@@ -237,6 +286,7 @@ def slow_link(fleet: Fleet) -> None:
 
 SCENARIOS = {
     "rolled_back": (rolled_back, Loopback),
+    "all_rolled_back": (all_rolled_back, Loopback),
     "lost_commits": (lost_commits, Loopback),
     "returning": (returning, Namespaces),
     "slow_link": (slow_link, Namespaces),

@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisService
 import BorealisSystem
 import BorealisTestSupport
 import Foundation
@@ -73,6 +74,13 @@ import Testing
       DirectoryIdentity.settle(in: a)
       #expect(DirectoryIdentity.originals(of: b) == [])
     }
+  }
+
+  @Test func anOutageOfTheDestinationNeitherBeginsNorEndsARefusal() {
+    var decision = RollbackDecision()
+    let answers: [(end: UInt64, hasLater: Bool?)] = [(5, nil), (5, true), (5, nil), (9, nil), (5, false), (5, nil)]
+    let refusals = answers.map { decision.isOutdated((1, $0.end), hasLaterCommits: $0.hasLater) }
+    #expect(refusals == [false, true, true, false, false, false])
   }
 
   @Test func theFirstFormatIsRead() throws {

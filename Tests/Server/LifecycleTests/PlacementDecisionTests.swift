@@ -70,6 +70,22 @@ import Testing
     #expect(placement?.lacksQuorum == nil && placement?.rebuilding == ["a"])
   }
 
+  @Test mutating func aVolumeThatWasRolledBackFailsUntilAWriterRuns() throws {
+    decide()
+    let host = try #require(placement?.hosts.first)
+    var report = MachineReport.Host(name: host.name, network: "127.1.1")
+    report.serverFailure = "the volume was rolled back; claim DIR/clusters/RESOURCE_ID"
+    view.machines[host.machine]?.report?.hosts = [report]
+    let failures = decide() + decide()
+    #expect(failures.count == 1 && failures[0].hasSuffix("DIR/clusters/shop"))
+    #expect(placement?.isUnusable == true && placement?.hosts == [host])
+    (report.serverFailure, report.ports) = (nil, HostPorts())
+    report.ports?.writer = 10
+    view.machines[host.machine]?.report?.hosts = [report]
+    decide()
+    #expect(placement?.isUnusable == false)
+  }
+
   @Test mutating func theEncoderReusesOnlyUnchangedRecords() throws {
     var encoder = CatalogEncoder()
     for readers in [0, 0, 2] {

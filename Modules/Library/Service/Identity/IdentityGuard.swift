@@ -51,12 +51,20 @@ package final class IdentityGuard: Sendable {
   /// The comparison needs the recovered volume, because a killed cluster has not recorded its last commit. It comes
   /// before the first write to the volume or the backup.
   package func protecting(_ backup: Backup, of file: ClusterFile) -> Backup {
-    guard !isHostOfService(file) else { return backup }
-    DirectoryIdentity.settle(in: directory)
-    // A volume on other machines is not part of the directory's state.
-    guard file.hasLocalVolume, let witness = BackupWitness(backup, in: directory) else { return backup }
+    let isOfService: Bool = isHostOfService(file)
+    if !isOfService { DirectoryIdentity.settle(in: directory) }
     var compared: Backup = backup
-    compared.objection = { [self] end in await objection(toVolumeAt: end, witness) }
+    if file.hasLocalVolume, let witness = BackupWitness(backup, in: directory) {
+      compared.objection = { [self] volume, _ in await objection(toVolumeAt: volume.vdl, witness) }
+    } else if !file.hasLocalVolume, backup.isOn {
+      // A volume on other machines is not part of the directory's state.
+      let rollback: RollbackGuard = RollbackGuard(directory, backup, isOfService: isOfService)
+      compared.objection = { [self] volume, isFailover in
+        let reason: String? = await rollback.objection(to: volume, isFailover: isFailover)
+        if file.host == nil, let reason { state.withLock { $0.refusal = ControlError(reason) } }
+        return reason
+      }
+    }
     return compared
   }
   private func objection(toVolumeAt end: LSN, _ witness: BackupWitness) async -> String? {
@@ -110,7 +118,7 @@ package final class IdentityGuard: Sendable {
       state.withLock { $0.isCompared = true }
       return facts
     }
-    guard let end, await witness.hasCommits(after: end) else { return facts }
+    guard let end, await witness.findCommits(after: end) == true else { return facts }
     facts.succession = witness.outdating
     return facts
   }

@@ -16,6 +16,8 @@ struct ClaimCommand: ParsableCommand {
       As a copy, the cluster gets its own ports and backup, and does not act on behalf of the original. It must have \
       its own copy of all storage nodes.
 
+      A volume on other machines that was rolled back needs --leave-backup. Its hosts may keep running.
+
       Examples:
         borealis claim /mnt/new/orders --as original
         borealis claim /srv/orders-test --as copy
@@ -24,8 +26,18 @@ struct ClaimCommand: ParsableCommand {
 
   @Argument(help: "The cluster directory.") var directory: String
   @Option(name: .customLong("as"), help: "What the directory is from now on.") var role: Role
+  @Option(help: ArgumentHelp("Continue without the later commits of this backup.", valueName: "identifier"))
+  var leaveBackup: String?
 
+  func validate() throws {
+    guard leaveBackup == nil || role == .original else { throw ValidationError("--leave-backup needs --as original") }
+  }
   func run() throws {
+    if let leaveBackup {
+      print(try RollbackGuard.waive(leaveBackup, in: directory))
+      CommandAudit(in: directory)?.add("succeeded", "borealis claim --as original --leave-backup \(leaveBackup)")
+      return
+    }
     let notes: [String] =
       try role == .original ? DirectoryClaim.makeOriginal(directory) : DirectoryClaim.makeCopy(directory)
     CommandAudit(in: directory)?.add("succeeded", "borealis claim --as \(role.rawValue)")

@@ -79,6 +79,10 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var isLost = false
   /// Whether two machines have lost the volume; the rest is kept, because their disks may only be unmounted.
   var lacksQuorum: Bool?
+  /// Why the hosts refuse the volume, if it was rolled back to a state that lacks commits of its backup.
+  var rollback: String?
+  /// Whether the volume is kept but cannot be used, so that the latest commit is that of the backup.
+  var isUnusable: Bool { lacksQuorum == true || rollback != nil }
   /// The time from the last commit of a lost volume until the cluster ran on its backup, or `.max` until then.
   var outage: ClosedRange<UInt64>?
 

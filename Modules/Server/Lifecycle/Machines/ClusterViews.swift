@@ -216,7 +216,7 @@ extension ClusterObservation {
       self.init(process: .absent(wasKilled: false))
       return
     }
-    let wasKilled = placement.end == nil && record.cannotStart != true && placement.lacksQuorum != true
+    let wasKilled = placement.end == nil && record.cannotStart != true && !placement.isUnusable
     self.init(process: placement.activity == .stopped ? .absent(wasKilled: wasKilled) : .changing)
     isLost = placement.isLost
     isInDeployment = placement.isInDeployment == true

@@ -62,7 +62,7 @@ extension PlacementPlan {
     }
     defer { placement.failedStarts = failed.isEmpty ? nil : failed }
     // An operation such as an upgrade restarts the servers itself.
-    guard cluster.commands.isEmpty, platform.plantedBug != .keepFailingHost else { return }
+    guard cluster.commands.isEmpty, placement.rollback == nil, platform.plantedBug != .keepFailingHost else { return }
     for host in placement.hosts {
       guard let report = view.report(of: host), let reason = report.serverFailure ?? report.failure,
         report.ports?.hasInstance != true, report.ports?.holdsVolume != true

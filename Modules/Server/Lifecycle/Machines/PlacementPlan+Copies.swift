@@ -1,4 +1,5 @@
 import Borealis
+import BorealisService
 import BorealisSystem
 
 // Decides which machines store each volume, and schedules maintenance. Repairs and scrubs need a running cluster, so
@@ -35,6 +36,7 @@ extension PlacementPlan {
       placement.leaving.removeAll(where: done.contains)
     }
     noteMissingCopies(of: cluster, &placement, states)
+    noteRollback(of: cluster, &placement)
     guard let copies = view.copies[cluster.id], copies.areComplete, placement.rebuilding.isEmpty else {
       // Only `maintenanceMax` clusters are maintained at once, so the maintenance of a cluster that cannot be repaired
       // at present is postponed, which lets that of another cluster begin.
@@ -63,6 +65,17 @@ extension PlacementPlan {
   private func postponeMaintenance(_ placement: inout ClusterPlacement) {
     placement.maintenance = nil
     placement.notBefore = view.now + Duration.seconds(60).nanoseconds
+  }
+
+  private mutating func noteRollback(of cluster: ClusterRecord, _ placement: inout ClusterPlacement) {
+    let reports: [MachineReport.Host] = placement.hosts.compactMap(view.report(of:))
+    if reports.contains(where: { $0.ports?.holdsVolume == true }) { return placement.rollback = nil }
+    guard placement.rollback == nil,
+      let reason = reports.compactMap(\.serverFailure).first(where: { $0.hasPrefix(RollbackGuard.finding) })
+    else { return }
+    let explanation: String = reason.replacing(RollbackGuard.resource, with: cluster.id)
+    placement.rollback = explanation
+    post("The cluster has failed, because \(explanation)", "failure", of: cluster)
   }
 
   private mutating func noteMissingCopies(

@@ -103,11 +103,11 @@ extension StepRunner {
       if seen?.status?.regions?.contains(where: { $0.isPrimary && !$0.isLocal }) == true { hasWriter = true }
       if seen?.isWaitingPrimary == true { hasWriter = true }
       guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }
-      if current.placement?.lacksQuorum == true { return true }
+      if current.placement?.isUnusable == true { return true }
       return hasWriter || supervisor.isStopped || target.shouldRun && !ClusterTarget(current, in: catalog).shouldRun
     }
     let placement: ClusterPlacement? = supervisor.store.current.cluster(id: record.id)?.placement
-    guard hasWriter || placement?.activity == .running && placement?.lacksQuorum != true else { return }
+    guard hasWriter || placement?.activity == .running && placement?.isUnusable != true else { return }
     try update { $0.cannotStart = hasWriter ? nil : true }
     guard hasWriter else { throw ControlError(views.failure(of: record.id) ?? "it has no writer yet") }
     if target.staysUp, record.phase == .created { post("DB cluster started", "notification") }

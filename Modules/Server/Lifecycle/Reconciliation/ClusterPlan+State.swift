@@ -26,7 +26,7 @@ extension ClusterPlan {
   private var clusterStatus: ClusterState.Status {
     let record = target.record
     if record.deletion != nil { return .deleting }
-    if record.failure != nil || record.placement?.lacksQuorum == true { return .failed }
+    if record.failure != nil || record.placement?.isUnusable == true { return .failed }
     if needsRecovery || record.isRecovering == true {
       return isProcessFailing || seen.failing.contains(.directory) ? .failed : .starting
     }

@@ -129,7 +129,7 @@ struct ClusterPlan {
   private var stepsWithoutProcess: [ClusterStep] {
     var steps: [ClusterStep] = []
     // Agents repeat a failing start themselves, so on several machines only the catalog records it.
-    if isLeaving, let placement = record.placement, record.cannotStart == true || placement.lacksQuorum == true {
+    if isLeaving, let placement = record.placement, record.cannotStart == true || placement.isUnusable {
       return [.perform(.detach)]
     }
     let isStartFailing = seen.failing.contains(.start) || seen.failing.contains(.directory)

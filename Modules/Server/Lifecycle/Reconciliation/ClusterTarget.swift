@@ -268,7 +268,7 @@ struct ClusterDependencies: Equatable, Sendable {
       let isReadable = observation(source.id).map {
         $0.isDown || source.phase == .created && ($0.status != nil || $0.isAbsent && !$0.wasKilled)
       }
-      isSourceReady = isReadable == true || source.failure != nil || source.placement?.lacksQuorum == true
+      isSourceReady = isReadable == true || source.failure != nil || source.placement?.isUnusable == true
     } else if record.replication?.sourceAddress != nil {
       let seen = primary.flatMap { $0.phase == .created && $0.isRecovering != true ? observation($0.id) : nil }
       isSourceReady = seen?.localRegion?.state == .writing

@@ -184,7 +184,7 @@ final class Supervisor: Sendable {
       return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
     }
     let windows: [ClosedRange<UInt64>] = backups.windows(of: record.id)
-    if placement.lacksQuorum == true { seen.storedWindow = windows.last }
+    if placement.isUnusable { seen.storedWindow = windows.last }
     if let outage = placement.outage, outage.upperBound != .max {
       seen.startBeforeOutage = windows.first { $0.contains(outage.lowerBound) }?.lowerBound
     }

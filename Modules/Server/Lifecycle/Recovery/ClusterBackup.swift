@@ -29,7 +29,7 @@ struct ClusterBackup: Sendable {
   /// Whether the cluster exists, and has lost neither its directory nor its volume.
   private var hasVolume: Bool {
     let record: ClusterRecord? = supervisor.store.current.cluster(id: reference.cluster)
-    return record.map(supervisor.layout.hasLostDirectory) == false && record?.placement?.lacksQuorum != true
+    return record.map(supervisor.layout.hasLostDirectory) == false && record?.placement?.isUnusable != true
   }
 
   /// Returns the last commit at or before a point in the history that the cluster is writing.

@@ -39,7 +39,7 @@ struct LatestCommit {
         reason = "has not reached its backup since its writer started. Check the backup destination, and try again."
       }
       if isFinal { return found(.last) }
-      let isLost: Bool = record.placement.map { $0.lacksQuorum == true || $0.isLost } ?? false
+      let isLost: Bool = record.placement.map { $0.isUnusable || $0.isLost } ?? false
       if isLost || isStopped && self.isStopped || platform.now >= deadline || supervisor.isStopped {
         guard supervisor.views == nil else { throw record.stateError(reason) }
         return found(nil)
@@ -55,7 +55,7 @@ struct LatestCommit {
       if case .none = platform.processState(in: supervisor.layout.directory(of: cluster)) { return true }
       return false
     }
-    return placement.activity == .stopped && placement.end != nil && placement.lacksQuorum != true && !placement.isLost
+    return placement.activity == .stopped && placement.end != nil && !placement.isUnusable && !placement.isLost
   }
   /// Asks the cluster for its status, and returns nil unless that comes from its current writer.
   private func reportedStatus(of record: ClusterRecord) -> ClusterStatus? {

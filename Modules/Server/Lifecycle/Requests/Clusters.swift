@@ -139,7 +139,7 @@ extension LifecycleService {
       let seconds = UInt64(min(max(0, backupRetention.components.seconds), Int64(Int32.max)))
       let hasFailed =
         cluster.failure != nil || cluster.cannotStart == true || cluster.isRecovering == true
-        || cluster.placement?.lacksQuorum == true || keyProblem != nil
+        || cluster.placement?.isUnusable == true || keyProblem != nil
         || supervisor.layout.hasLostDirectory(cluster)
       let isOnlyCopy = hasFailed && cluster.phase == .created && finalSnapshot == nil
       let expires: UInt64 = seconds == 0 ? 0 : SystemClock.wallClock + seconds * 1_000_000_000

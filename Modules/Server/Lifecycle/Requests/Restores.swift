@@ -70,7 +70,7 @@ extension LifecycleService {
     // second of tolerance allows for clients that truncate the creation time to whole seconds.
     let isEmpty =
       if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
-    let isEnd: Bool = point == .latest && current.placement?.lacksQuorum == true
+    let isEnd: Bool = point == .latest && current.placement?.isUnusable == true
     let end: (point: PointInTime, commit: CommitMark)? = isEnd ? try await endOfBackup(of: current) : nil
     let point: PointInTime = end?.point ?? (isEmpty ? .latest : point.absolute)
     let request: @Sendable (inout Catalog, CommitMark?, UInt64) throws -> ClusterRecord = {

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisSystem
+import BorealisVolumeHost
 import BorealisWire
 
 /// The configuration of a `LogArchiverHost`.
@@ -42,8 +43,8 @@ package struct ArchiverSettings: Sendable {
   package var beside: BackupDestination?
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
-  /// Receives the last LSN of a volume that has been opened, and returns a reason if it must not be written.
-  package var objection: (@Sendable (_ end: LSN) async -> String?)?
+  /// Receives a volume that has been opened, and returns a reason if it must not be written.
+  package var objection: (@Sendable (Volume, _ isFailover: Bool) async -> String?)?
 
   package init(
     place: BackupDestination, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
