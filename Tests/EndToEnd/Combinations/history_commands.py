@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import subprocess
 import time
 from pathlib import Path
 from typing import Any
@@ -176,6 +177,24 @@ def salvage(d: CommandLine, number: int) -> None:
     d.check_copy(d.target_at(place), point)
     d.stop(place)
     remove_directory(d, place)
+
+
+@operation("history", when=lambda d: d.layout == "single" and not d.repair and not d.standby and not d.should_be_paused)
+def copy_directory(d: CommandLine, number: int) -> None:
+    """Copies the directory of a stopped cluster, which runs beside its original once it is claimed as a copy."""
+    source, place, began = d.source(), d.fleet.place(f"copy{next(d.writers.numbers)}"), time.time()
+    d.stop(source)
+    point = Point("the copied directory", d.writers.epoch, began, time.time() + PRECISION, d.version)
+    subprocess.run(["cp", "-a", source.directory, place.directory], check=True)
+    d.start(source)
+    try:
+        d.ask(place, "claim", "--as", "copy")
+        d.start(place)
+        d.adopt(place)
+        d.check_copy(d.target_at(place), point)
+        d.stop(place)
+    finally:
+        remove_directory(d, place)
 
 
 @operation("history", when=lambda d: d.is_clone)

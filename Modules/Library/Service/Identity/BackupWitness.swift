@@ -56,7 +56,8 @@ struct BackupWitness: Sendable {
 
   /// Records that a volume may continue without the history's later commits, and returns whether that has succeeded.
   func storeWaiver() async -> Bool {
-    let name: String = waiverPrefix + hexadecimal(SystemClock.wallClock + Duration.seconds(3600).nanoseconds, digits: 16)
+    let name: String =
+      waiverPrefix + hexadecimal(SystemClock.wallClock + Duration.seconds(3600).nanoseconds, digits: 16)
     return await withTimeout(milliseconds: 2 * Self.timeoutMilliseconds) {
       (try? await sink.write(name, [1])) != nil
     } ?? false
