@@ -38,6 +38,8 @@ public final class ClusterStart: Sendable {
   public var hasInstances: Bool { state.withLock { $0.hasInstances } }
   /// Whether `giveUp()` was called.
   public var isGivenUp: Bool { state.withLock { $0.isGivenUp } }
+  /// The cluster that is starting, from the opening of its storage nodes until the start is over.
+  package var cluster: Cluster? { state.withLock { $0.cluster } }
   /// The events from now on, like `Cluster.events`, including those that occur before the start returns.
   public var events: AsyncStream<ClusterEvent> { log.stream() }
   /// The last thousand events.

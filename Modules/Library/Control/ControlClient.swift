@@ -21,7 +21,7 @@ package final class ControlClient {
   /// Connects to the cluster in a directory, optionally while it is starting.
   ///
   /// - Parameters:
-  ///   - duringStart: Whether to accept a starting cluster, which performs only the requests `events` and `stop`.
+  ///   - duringStart: Whether to accept a starting cluster, which performs only a few requests, such as `stop`.
   ///   - seconds: The timeout for the first answer.
   package init(
     directory: String, duringStart: Bool, seconds: Int = ControlClient.timeoutSeconds

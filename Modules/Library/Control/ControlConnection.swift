@@ -1,5 +1,6 @@
 import Borealis
 import BorealisSystem
+import Foundation
 
 /// Serves one client of the control socket on its own thread, whether the cluster is starting, running or stopping.
 struct ControlConnection {
@@ -19,7 +20,9 @@ struct ControlConnection {
       while let request = next {
         switch subject() {
         case .running(let service): return try ControlSession(socket, service).run(request)
-        case .starting(let start, let onStop): try answer(request, during: start, onStop)
+        case .starting(let start, let onStop, let onOperation):
+          guard let service = try answer(request, during: start, onStop, onOperation) else { break }
+          return try ControlSession(socket, service).run(request)
         case .stopping(let since, let cluster): try answer(request, stoppingSince: since, cluster)
         }
         next = try socket.read(ControlRequest.self)
@@ -29,20 +32,45 @@ struct ControlConnection {
     }
   }
 
-  private func answer(_ request: ControlRequest, during start: ClusterStart, _ onStop: () -> Void) throws {
+  /// Answers a request, or returns the service that must do so.
+  private func answer(
+    _ request: ControlRequest, during start: ClusterStart, _ onStop: () -> Void,
+    _ onOperation: @escaping ControlServer.EarlyOperation
+  ) throws -> ManagementService? {
+    var refusal: String =
+      "the cluster in \(directory) is starting: \(start.step), \(start.milliseconds / 1000) s so far"
+    func done() throws -> ManagementService? {
+      try socket.write(ControlReply.done(""))
+      return nil
+    }
     switch request.command {
     case "events":
       let stream = start.events
       try socket.write(start.recentEvents, then: request.arguments["follow"] == "yes" ? stream : nil)
-      try socket.write(ControlReply.done(""))
+      return try done()
     case "stop":
       onStop()
-      try socket.write(ControlReply.done(""))
-    default:
-      try socket.write(
-        Self.changing(
-          "the cluster in \(directory) is starting: \(start.step), \(start.milliseconds / 1000) s so far"))
+      return try done()
+    case "archive":
+      // The backup runs as soon as the volume is open, which can be long before the writer accepts connections.
+      guard start.hasInstances, let cluster = start.cluster else { break }
+      let end: BackupEnd
+      do { end = try wait { try await cluster.archive() } } catch {
+        refusal += "; \(error)"
+        break
+      }
+      try socket.write(ControlReply.reply(.archived(end)))
+      return try done()
+    case "operation":
+      let text: Data = Data((request.arguments["json"] ?? "").utf8)
+      guard let operation = try? JSONDecoder().decode(ManagementOperation.self, from: text) else { break }
+      do { if let service = try wait({ try await onOperation(operation) }) { return service } } catch {
+        refusal = "\(error)"
+      }
+    default: break
     }
+    try socket.write(Self.changing(refusal))
+    return nil
   }
   private func answer(_ request: ControlRequest, stoppingSince since: Instant, _ cluster: Cluster?) throws {
     switch request.command {

@@ -9,9 +9,11 @@ package final class ControlServer: Sendable {
   /// The error code that means that the cluster is starting or stopping.
   static let changing = "changing"
 
+  /// Begins an operation during the start, and returns the service that completes it, or nil if it must wait.
+  package typealias EarlyOperation = @Sendable (ManagementOperation) async throws -> ManagementService?
   /// The phase of the cluster, with the object that answers requests in that phase.
   enum Subject: Sendable {
-    case starting(ClusterStart, onStop: @Sendable () -> Void)
+    case starting(ClusterStart, onStop: @Sendable () -> Void, EarlyOperation)
     case running(ManagementService)
     case stopping(since: Instant, Cluster? = nil)
   }
@@ -37,11 +39,13 @@ package final class ControlServer: Sendable {
   /// - Parameters:
   ///   - start: The source of the progress reports.
   ///   - onStop: Called if a client requests a stop before `serve` is called.
+  ///   - onOperation: Called if a client requests an operation before then.
   /// - Throws: An error if another process listens there.
   package convenience init(
-    starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void
+    starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void,
+    onOperation: @escaping EarlyOperation = { _ in nil }
   ) throws(ControlError) {
-    try self.init(directory, .starting(start, onStop: onStop))
+    try self.init(directory, .starting(start, onStop: onStop, onOperation))
   }
   private init(_ directory: String, _ subject: Subject) throws(ControlError) {
     self.directory = directory

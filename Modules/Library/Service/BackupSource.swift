@@ -117,7 +117,7 @@ package struct BackupSource: Sendable {
       history = try Self.find(name, in: place, onNote)
       return
     }
-    let (state, status) = (BackupState.load(from: written), try Self.status(in: written))
+    let (state, (isUp, status)) = (BackupState.load(from: written), try Self.status(in: written))
     if file.host != nil, file.backupTo == nil {
       try Self.checkHost(file, status, in: written, isRefused: name == nil && point != nil, onNote)
     }
@@ -133,8 +133,8 @@ package struct BackupSource: Sendable {
     directory = written
     // The default destination has the cluster's kept sources, even if its backup is elsewhere.
     programSources = (ProgramObjects.of(written)?.sources ?? []) + (file.backupTo == nil ? [] : [.beside(written)])
-    end = status == nil ? Self.end(of: file, state, in: written) : .running
-    if status != nil, let point {
+    end = isUp ? .running : Self.end(of: file, state, in: written)
+    if isUp, let point {
       // The cluster is asked to archive its latest commits. A failure is an error only if the point is `.latest`, or if
       // the reply is needed to identify the history. An earlier point may already be in the backup, so the request is
       // then abandoned after three seconds, in case the archiver is stalled.
@@ -153,18 +153,21 @@ package struct BackupSource: Sendable {
       throw error
     }
   }
-  private static func status(in directory: String) throws -> ClusterStatus? {
-    guard ControlClient.isRunning(directory) else { return nil }
+  /// Returns whether a process runs the cluster, and its status, which it lacks while it starts or stops.
+  private static func status(in directory: String) throws -> (isUp: Bool, status: ClusterStatus?) {
+    guard ControlClient.isRunning(directory) else { return (false, nil) }
     var status: ClusterStatus?
-    try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
-      if case .status(let found) = reply { status = found }
-    }
-    return status
+    do throws(ControlError) {
+      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+        if case .status(let found) = reply { status = found }
+      }
+    } catch { guard error.reason == .changing else { throw error } }
+    return (true, status)
   }
   /// Asks a running cluster to archive all that it has acknowledged; with 0 seconds there is no timeout.
   private static func archive(in directory: String, seconds: Int) throws -> BackupEnd {
     var end: BackupEnd?
-    try ControlClient(directory: directory).ask(ControlRequest(.archive), within: seconds) { reply in
+    try ControlClient(directory: directory, duringStart: true).ask(ControlRequest(.archive), within: seconds) { reply in
       if case .reply(.archived(let found)) = reply { end = found }
     }
     guard let end else { throw ControlError("the cluster in \(directory) did not report the end of its backup") }

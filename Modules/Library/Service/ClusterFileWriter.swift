@@ -71,6 +71,9 @@ final class ClusterFileWriter: Sendable {
     }
   }
 
+  /// The settings as of the last change.
+  var current: ClusterFile { state.withLock { $0.known } }
+
   /// Writes the file of a new cluster.
   func make() async throws {
     let result: Result<Void, any Error> = await onThread { [self] in

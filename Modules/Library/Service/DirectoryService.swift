@@ -15,6 +15,7 @@ package struct DirectoryService: Sendable {
   private let terminal: TerminalReport?
   private let stopping = StopSignal(catchingSignals: false)
   private let identity: IdentityGuard
+  private let earlyPromotion: EarlyPromotion = EarlyPromotion()
   /// The configuration of a Swift program, which supplies the parts that `cluster.json` cannot describe.
   var program: ProgramConfiguration?
   /// Whether every line of the servers' logs is printed, instead of only the failures.
@@ -92,7 +93,10 @@ package struct DirectoryService: Sendable {
     do {
       let file = try await onThread(throwing: { try checked(describe()) })
       do { keepsMark = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
-      try await run(file, shared, onRunning: onRunning)
+      defer { earlyPromotion.finish(nil) }
+      if let promoted = try await run(file, shared, onRunning: onRunning) {
+        _ = try await run(promoted, shared, onRunning: onRunning)
+      }
       keepsMark = false
     } catch { failure = error }
     if !keepsMark { lease.clear() }
@@ -110,7 +114,11 @@ package struct DirectoryService: Sendable {
   }
 
   /// Starts the cluster, and serves it until it is told to stop.
-  private func run(_ described: ClusterFile, _ shared: SharedDirectory?, onRunning: Listener) async throws {
+  ///
+  /// - Returns: The settings with which the cluster must start again, because it was promoted during its start.
+  private func run(_ described: ClusterFile, _ shared: SharedDirectory?, onRunning: Listener) async throws
+    -> ClusterFile?
+  {
     let store = try await DefinitionStore.open(described, given: givenSettings, in: directory)
     let file = store.started
     let fleet = Guarded<StorageFleet?>(nil)
@@ -137,14 +145,19 @@ package struct DirectoryService: Sendable {
     // From now on, the control socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
     defer { start.finish() }
-    let server = try ControlServer(starting: start, directory: directory) { [stopping] in stopping.raise() }
+    let server = try ControlServer(starting: start, directory: directory) { [stopping] in
+      stopping.raise()
+    } onOperation: { [earlyPromotion] in
+      try await earlyPromotion.perform($0)
+    }
     defer { server.stop() }
+    earlyPromotion.open(engine, fileWriter)
     terminal?.observe(start)
     let attempt = StartAttempt(start, stopping) { [configuration] () async throws(ClusterError) in
       try await Deployment.start(configuration, observedBy: start)
     }
-    guard let deployment = try await attempt.run(exitsAfterwards: terminal != nil) else {
-      return terminal?.startWasCanceled() ?? ()
+    guard let deployment = try await finish(attempt) else {
+      return stopping.isRaised ? nil : fileWriter.current
     }
     let cluster = try deployment.primary
     Task { await history.keep(cluster) }
@@ -164,6 +177,19 @@ package struct DirectoryService: Sendable {
       throw error
     }
     try security.checkIsNotRevoked()
+    return nil
+  }
+  /// Returns the started cluster, or nil if it was stopped or promoted during its start.
+  private func finish(_ attempt: StartAttempt) async throws -> Deployment? {
+    let started: Deployment?
+    do { started = try await attempt.run(exitsAfterwards: terminal != nil) } catch {
+      guard await earlyPromotion.close() else { throw error }
+      return nil
+    }
+    if started == nil { terminal?.startWasCanceled() }
+    guard await earlyPromotion.close() else { return started }
+    await started?.stop()
+    return nil
   }
   private func configuration(of file: ClusterFile, _ engine: ServerEngine?, _ audit: AuditTrail) throws
     -> ClusterConfiguration
@@ -220,7 +246,7 @@ package struct DirectoryService: Sendable {
     let all: [(any ClusterFeature)?] = [
       listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
       EngineService(definition), BlueGreenWatch(definition), managed, aurora, DatabaseSampler(definition), proxy,
-      StandbyService(definition: definition),
+      StandbyService(definition: definition, early: earlyPromotion),
       SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
     ]
     let features: [any ClusterFeature] = all.compactMap(\.self)
@@ -231,6 +257,7 @@ package struct DirectoryService: Sendable {
     let management = ManagementService(cluster, hooks)
     deployment.host?.use(management)
     server.serve(management)
+    earlyPromotion.finish(management)
     let saving = Task { [events = cluster.events] in await fileWriter.save(cluster, after: events) }
     if let terminal {
       let status = if let host = deployment.host { await host.status() } else { await cluster.status() }

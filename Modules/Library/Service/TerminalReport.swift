@@ -40,7 +40,8 @@ final class TerminalReport: Sendable {
     let events = Task { [self, stream = start.events] in
       for await event in stream where isPrinted(event) { LineWriter.output.add(line(event)) }
     }
-    tasks.withLock { $0 = (steps, events) }
+    // A standby cluster starts a second time if it is promoted during its start.
+    tasks.withLock { exchange(&$0, with: (steps, events)) }?.steps.cancel()
   }
   private func isPrinted(_ event: ClusterEvent) -> Bool {
     if event.level != .info { return true }

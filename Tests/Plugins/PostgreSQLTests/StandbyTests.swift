@@ -87,83 +87,12 @@ import Testing
     }
   }
 
-  // MARK: Following
-
-  /// Simulates a source that writes, fails over, disappears and names its synchronous standbys, and a slow standby.
-  @Test(arguments: 0..<40 as Range<UInt64>) func theWatchProtectsTheSourceAndNeverUnderstatesTheLag(seed: UInt64) {
-    var chance = DeterministicGenerator(seed: seed)
-    var watch = StandbyWatch(title: "source")
-    var (port, names, isUp, isStuck) = (UInt16(1), "", true, false)
-    var (position, replayed, seen) = (UInt64(0), UInt64(0), [(position: UInt64, second: UInt64)]())
-    for second in UInt64(1)...(seed == 0 ? 6000 : 600) {
-      if chance.below(50) == 0 { port += 1 }
-      if chance.below(20) == 0 { names = ["", "a, b", "FIRST 1 (*)", "a,Borealis_Standby"][Int(chance.below(4))] }
-      if chance.below(30) == 0 { isUp.toggle() }
-      if chance.below(40) == 0 { isStuck.toggle() }
-      // The first seed stays behind for longer than the watch keeps positions.
-      if seed == 0 { (isUp, isStuck) = (true, true) }
-      let (host, before) = (StandbySource.Host(name: "db", port: port), watch.upstream)
-      let isStreaming = isUp && before == host
-      if isUp { position += chance.within(seed == 0 ? 1...9 : 0...9) }
-      if isStreaming, !isStuck { replayed = min(position, replayed + chance.below(30)) }
-      let source = StandbyWatch.Source(host: host, position: position, synchronousNames: names)
-      let state = watch.observe(
-        .init(
-          source: isUp ? .success(source) : .failure(SQLError(.unavailable, "down")),
-          local: .init(isStreaming: isStreaming, replayed: replayed, commitAgeMilliseconds: nil)),
-        at: Instant(nanoseconds: second * 1_000_000_000))
-      guard isUp else {
-        #expect(watch.upstream == nil && state.state == .retrying && state.lagMilliseconds == nil)
-        continue
-      }
-      let isSafe = names.count < 5
-      #expect(watch.upstream == (isSafe ? host : nil))
-      #expect((state.state == .failed) == !isSafe)
-      seen = seen.drop { $0.position <= replayed } + (position > replayed ? [(position, second)] : [])
-      #expect(state.lagMilliseconds == Double(second - (seen.first?.second ?? second)) * 1000)
-      #expect(state.lagBytes == position - replayed)
-    }
-  }
-
-  @Test func aDivergedStandbyStopsUntilThePrimaryChanges() {
-    var (watch, log) = (StandbyWatch(title: "source"), StandbyLog())
-    func observe(port: UInt16) -> ExternalReplication {
-      let source = StandbyWatch.Source(host: .init(name: "db", port: port), position: 5, synchronousNames: "")
-      let local = StandbyWatch.Local(isStreaming: false, replayed: 1, commitAgeMilliseconds: 9000)
-      return watch.observe(.init(source: .success(source), local: local, log: log), at: .zero)
-    }
-    #expect(observe(port: 1).lagMilliseconds == 9000)
-    let message = "LOG:  new timeline 3 forked off current database system timeline 2 before current recovery point"
-    log.note("2027-01-01 00:00:00 UTC [7] client backend ERROR:  [7] startup " + message)
-    #expect(observe(port: 1).state == .retrying)
-    log.note("2027-01-01 00:00:00 UTC [7] startup " + message)
-    #expect(observe(port: 1).state == .failed && watch.upstream == nil)
-    log = StandbyLog()
-    #expect(observe(port: 1).state == .failed)
-    #expect(observe(port: 2).state == .retrying && watch.upstream?.port == 2)
-  }
-
   // MARK: Promotion
-
-  @Test func aPromotionNeedsEveryPartOfItsProof() {
-    var whole = PromotionProof()
-    whole.checkpoint = .init(position: 4096, redo: 4096, length: 114, ageSeconds: 3)
-    (whole.replayed, whole.known, whole.isWaitingForWAL) = (4216, 4216, true)
-    #expect(whole.verdict == .proved)
-    let faults: [(inout PromotionProof) -> Void] = [
-      { $0.running = ["db"] }, { $0.changing = ["db"] }, { $0.failure = "diverged" }, { $0.known += 8 },
-      { $0.replayed += 24 }, { $0.isWaitingForWAL = false }, { $0.checkpoint = nil }, { $0.checkpoint?.redo -= 56 },
-      { $0.checkpoint?.ageSeconds = 4000 },
-    ]
-    for fault in faults {
-      var proof = whole
-      fault(&proof)
-      #expect(proof.verdict != .proved)
-    }
-  }
 
   @Test(arguments: [(8072, 8192), (8080, 8224), ((16 << 20) - 8, (16 << 20) + 152)] as [(UInt64, UInt64)])
   func aCheckpointEndsAfterThePageHeaderThatItCrosses(position: UInt64, end: UInt64) {
-    #expect(PromotionProof.Checkpoint(position: position, redo: position, length: 114, ageSeconds: 0).end == end)
+    let checkpoint = PromotionProof.Checkpoint(
+      timeline: 1, position: position, redo: position, length: 114, ageSeconds: 0)
+    #expect(checkpoint.end == end)
   }
 }

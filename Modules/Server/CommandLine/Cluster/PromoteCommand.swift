@@ -29,7 +29,7 @@ struct PromoteCommand: ParsableCommand {
       return String(text.prefix { !$0.isNewline })
     }
     let slot: String? = try ClusterFile.existing(in: directory).standbyOf?.slot
-    let results: [String: String] = try ControlClient(directory: directory)
+    let results: [String: String] = try ControlClient(directory: directory, duringStart: true)
       .perform(PromoteOperation.promote(isForced: force, password: password)) { printToStderr(printable($0)) }
     let position: String = results["position"] ?? ""
     print(

@@ -37,8 +37,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   package let standby: Guarded<StandbyMode?> = Guarded(nil)
   /// The replay of a standby cluster's servers, which stops before a record at which one of them has failed.
   let replay: Replay = Replay()
-  /// The position of that record.
-  var tablespacePosition: Guarded<String?> { Guarded(replay.end.map { WALPosition.text($0.position) }) }
+  let standbyStarts: Guarded<StandbyStarts> = Guarded(StandbyStarts())
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()

@@ -59,6 +59,7 @@ final class ServedDatabase: Sendable {
     var mounted: (any MountedFileSystem)?
     do {
       let account = try directories.account(of: starter.cluster, starter.engine.options, starter.engine.mounter)
+      starter.awaitPromotion()
       let recovery: ServerConfiguration.Recovery? = try starter.prepareRecovery(
         storage, view.files, owner: account?.named)
       let isNew = try view.prepare(account?.named, isInRecovery: recovery != nil)

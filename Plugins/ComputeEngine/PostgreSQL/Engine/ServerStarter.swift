@@ -152,7 +152,10 @@ struct ServerStarter: Sendable {
     let password = try engine.directories.password(of: cluster)
     var recovery: ServerConfiguration.Recovery? = recovery
     let isFollowing: Bool = if case .following = recovery { true } else { false }
-    if isFollowing { try checkCollationOfStandby(files) }
+    if isFollowing {
+      try checkCollationOfStandby(files)
+      try delayRestart(on: storage)
+    }
     var (collation, newVersion) = try checkCollation(files, isWriter: storage.role == .writer)
     try checkVersion(files, writes: storage.role == .writer && !isFollowing)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }

@@ -8,8 +8,8 @@ final class ReplicationReport: Sendable {
   let watch: Guarded<ExternalReplicationWatch> = Guarded(ExternalReplicationWatch())
   let log: Guarded<WorkerLog> = Guarded(WorkerLog())
   let standbyLog: Guarded<StandbyLog> = Guarded(StandbyLog())
-  /// The last state of a standby cluster's `StandbyMonitor`.
-  let standby: Guarded<StandbyWatch?> = Guarded(nil)
+  /// The monitor of a standby cluster's server, while that runs.
+  let standby: Guarded<StandbyMonitor?> = Guarded(nil)
   /// Whether `PageImages.begin` has succeeded, which runs under this lock.
   let hasPageImages: Guarded<Bool> = Guarded(false)
   let onBaseBackup: Callback<@Sendable () -> Void> = Callback()

@@ -10,6 +10,8 @@ import BorealisSystem
 package final class PostgreSQLServer: Sendable {
   /// The number of log lines that are kept for the error that reports the server's exit.
   private static let linesKept = 12
+  /// The file in the run directory without which a standby cluster's server cannot connect to its source.
+  static let admissionFile: String = "source-admission.conf"
 
   /// The configuration with which the server was started.
   package let configuration: ServerConfiguration
@@ -44,6 +46,8 @@ package final class PostgreSQLServer: Sendable {
   package var pid: Int32 { process.pid }
   /// The last lines of its log, the newest last.
   package var lastLines: [String] { log.lines }
+  /// Whether the server has accepted connections at any time.
+  var hasBeenReady: Bool { log.isOpen }
   /// The directory of the Unix socket, which has the same port number as the TCP address.
   package var socketDirectory: String { files.socketDirectory }
 
@@ -139,6 +143,9 @@ package final class PostgreSQLServer: Sendable {
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]
     }
+    if configuration.source != nil {
+      program.environment += ["PGSERVICEFILE=\(configuration.runDirectory)/\(admissionFile)"]
+    }
     program.inheritedDescriptors = configuration.sharedDescriptors()
     if !program.inheritedDescriptors.isEmpty { program.environment += ["BOREALIS_HAS_SHARED_MEMORY=1"] }
     if program.inheritedDescriptors.count > 2 { program.environment += ["BOREALIS_HAS_LOCAL_CACHE=1"] }
@@ -194,15 +201,21 @@ package final class PostgreSQLServer: Sendable {
     process.signal(SIGHUP)
   }
   /// Lets the server of a standby cluster stream from a host of its source, or stops that for nil.
-  func stream(from host: StandbySource.Host?) throws(ServerError) {
+  ///
+  /// - Parameter mayConnect: Whether it may open a connection. The connection string names a service, whose file libpq
+  ///   reads for each connection, so removing that file prevents the next one without ending the present one.
+  func stream(from host: StandbySource.Host?, mayConnect: Bool) throws(ServerError) {
     guard let source = configuration.source else { return }
+    let admission: String = "\(configuration.runDirectory)/\(Self.admissionFile)"
+    if mayConnect { try SystemFiles.write("[source]\n", to: admission, mode: 0o644) } else { unlink(admission) }
     try settingsFile.withLock { file throws(ServerError) in
       guard file.upstream?.host != host else { return }
       var changed: SettingsFile = file
       changed.upstream = nil
       // The files are copied each time, because certificates are renewed.
       if let host {
-        changed.upstream = (host, source.primaryConnection(to: host, files: try files.writeCredentials(for: source)))
+        let paths: [String: String] = try files.writeCredentials(for: source)
+        changed.upstream = (host, source.primaryConnection(to: host, files: paths) + " service=source")
       }
       try files.writeSettings(changed.all)
       file = changed
@@ -313,7 +326,8 @@ package final class PostgreSQLServer: Sendable {
   /// Returns what a slow start is waiting for, or nil if there is no evidence of more than a slow machine.
   private func reasonForDelay() -> String? {
     if configuration.source != nil {
-      return log.consistentAt == nil ? "the replay of the source's WAL" : "the source to log its running transactions"
+      guard log.consistentAt != nil else { return "the replay of the source's WAL" }
+      return "the source to log its running transactions; if it is lost, run `borealis promote --force`"
     }
     guard configuration.role != .primary else { return log.isRecovering ? "crash recovery to finish" : nil }
     guard log.consistentAt != nil, !log.isOpen else { return nil }

@@ -71,6 +71,7 @@ extension StandbyRecord {
     try files.replaceRootFile(Self.file, with: text(superuser: superuser), through: Self.nextFile)
   }
   static func remove(from files: VolumeFileSystem) throws(FileSystemError) {
+    try StandbyMemory.remove(from: files)
     try files.replaceRootFile(file, with: nil, through: nextFile)
   }
 

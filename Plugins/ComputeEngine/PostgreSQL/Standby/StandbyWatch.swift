@@ -1,158 +1,242 @@
 import BorealisComputeEngine
 import BorealisCore
 
-/// Decides from which server a standby streams, and how far behind it is.
+/// Decides from which server a standby streams, what its status says, and whether it may be promoted.
 ///
-/// The lag is the time since the source was first seen beyond the replayed position, so no two clocks are compared.
+/// The watch has no clock and does no I/O except through a `StandbyWorld`. It stores what it has seen before it lets
+/// the standby stream, reports a state or gives a verdict. PostgreSQLStandby.md explains why its memory is enough.
 struct StandbyWatch {
-  /// An answer of the source.
-  struct Source {
+  /// An uninterrupted connection to one server in one role, during which that server's history can only grow.
+  private struct Run {
     let host: StandbySource.Host
-    /// The end of the WAL that it can send.
-    let position: UInt64
-    /// The value of `synchronous_standby_names`.
-    let synchronousNames: String
+    var last: SourceAnswer.Server
+    /// The result of the comparison, or nil if one is due.
+    var comparison: WALComparison?
+    /// Why the standby's server cannot stream from it.
+    var failure: String?
   }
-  /// An answer of the standby's own server.
-  struct Local {
-    let isStreaming: Bool
-    let replayed: UInt64
-    /// The time since the last replayed commit according to its timestamp, or nil if none was replayed.
-    let commitAgeMilliseconds: Double?
-  }
-  struct Observation {
-    /// The source's answer, or why there is none.
-    var source: Result<Source, SQLError>
-    /// The server's answer, or nil while it starts.
-    var local: Local?
-    var log: StandbyLog = StandbyLog()
-    var isShortOfSpace: Bool = false
-    /// Whether replay stops before the creation of a tablespace.
-    var hasTablespace: Bool = false
-  }
-  /// The number of positions that are remembered; beyond it, neighbors are merged, which can only overstate the lag.
-  private static let samplesMax: Int = 4096
+  private typealias Answer = (host: StandbySource.Host, answer: SourceAnswer)
   static let copyRemedy: String = "stop the cluster, and start it with `borealis up DIRECTORY --copy-again`"
 
   private let title: String
+  private let hosts: [StandbySource.Host]
+  private var memory: StandbyMemory = StandbyMemory()
+  /// The memory that is durable, or nil until it has been loaded.
+  private var stored: StandbyMemory?
+  private var run: Run?
   /// The server from which the standby may stream.
-  private(set) var upstream: StandbySource.Host?
-  /// The server that the standby cannot follow, and why.
-  private(set) var ended: (host: StandbySource.Host, reason: String)?
-  /// The position that the source has reported last.
-  private(set) var sourcePosition: UInt64 = 0
-  /// The positions of the source that have not been replayed, and when they were first seen.
-  private var samples: [(position: UInt64, at: Instant)] = []
-  /// Whether replay has reached any position that this watch has seen.
-  private var hasCaughtUp: Bool = false
-  private var lastReplayed: UInt64 = .max
+  private var upstream: StandbySource.Host?
+  /// The standby's last WAL, for as long as none can arrive.
+  private var tail: WALTail?
+  private var previous: StandbyReplay?
+  private var lag: StandbyLag = StandbyLag()
 
-  init(title: String) { self.title = title }
+  init(title: String, hosts: [StandbySource.Host]) { (self.title, self.hosts) = (title, hosts) }
 
-  /// Updates `upstream`, and returns the state of the replication.
-  mutating func observe(_ seen: Observation, at now: Instant) -> ExternalReplication {
-    let isStreaming: Bool = seen.local?.isStreaming == true
-    // A server streams only after it has replayed the WAL that it already has.
-    let isReplaying: Bool = seen.local.map { $0.replayed > exchange(&lastReplayed, with: $0.replayed) } ?? false
-    if let reason = seen.log.finalError, let upstream, !isStreaming { ended = (upstream, reason) }
+  // MARK: Following
+
+  /// Asks the source and the standby's server once, acts on their answers, and returns the state of the replication.
+  mutating func step(in world: some StandbyWorld) -> ExternalReplication {
+    // The source can be replaced while it hangs, so no stream begins until it has answered.
+    world.admit(upstream, mayConnect: false)
+    // The source is asked first, so that the WAL that it writes meanwhile does not count as lag.
+    let answers: [Answer] = search(in: world)
+    let server: StandbyServerAnswer = world.askServer()
+    let isStreaming: Bool = server.replay?.isStreaming == true
+    if !isStreaming, upstream != nil {
+      if let reason = world.log.finalError { run?.failure = reason }
+      if previous?.isStreaming == true { run?.comparison = nil }
+    }
     var result: ExternalReplication = ExternalReplication(.source, name: title, state: .retrying)
-    switch seen.source {
-    case .failure(let error):
-      // A source that shuts down refuses connections while it still sends its last WAL.
-      if !isStreaming { upstream = nil }
-      result.problem = "the source cannot be queried (\(error.message)); check it, or correct --standby-of"
-    case .success(let source):
-      if ended?.host != source.host { ended = nil }
-      if let local = seen.local { measure(source.position, local, at: now, into: &result) }
-      sourcePosition = source.position
-      let obstacle: String? =
-        StandbySource.isSelected(by: source.synchronousNames)
-        ? "it is suspended, because \(StandbySource.synchronousProblem)"
-        : seen.isShortOfSpace ? "it is suspended, because the disk is nearly full; free some space" : nil
-      upstream = obstacle == nil && ended == nil ? source.host : nil
-      (result.state, result.problem) = obstacle.map { (.failed, $0) } ?? (.running, nil)
-      if obstacle == nil, seen.local == nil {
-        result.state = .unknown
-      } else if obstacle == nil, !isStreaming, !isReplaying {
-        result.state = .retrying
-        result.problem =
-          "no WAL arrives (\(seen.log.lastError ?? "see the instance's log")); if the source no longer has the WAL or "
-          + "the history of this standby, \(Self.copyRemedy)"
+    var mayConnect: Bool = false
+    do {
+      if let (host, answer) = answers.last, isFollowed(answer) {
+        try remember([(host, answer)], server, in: world)
+        try compare(in: world)
+        upstream = judge(server, in: world, into: &result) ? host : nil
+        mayConnect = upstream != nil && !isStreaming
+      } else {
+        try remember(answers, server, in: world)
+        // A source that shuts down refuses connections while it still sends its last WAL.
+        if server.replay?.isStreaming == false { upstream = nil }
+        let reasons: String = answers.map(Self.describe).joined(separator: "; ")
+        result.problem = "the source cannot be queried (\(reasons)); check it, or correct --standby-of"
       }
+    } catch {
+      upstream = nil
+      result.problem = "the source could not be checked (\((error as? SQLError)?.message ?? "\(error)"))"
     }
-    if seen.hasTablespace, let host = upstream ?? ended?.host {
-      (ended, upstream) = ((host, "the source has created a tablespace, which must be dropped there"), nil)
-    }
-    if let ended {
+    if case .refusing(let reason) = server { (result.state, result.problem) = (.failed, reason) }
+    if let reason = failure(in: world) {
+      (upstream, mayConnect) = (nil, false)
       result.problem =
-        "it has stopped (\(ended.reason)); the data and the backup are kept. To follow again, \(Self.copyRemedy)"
+        "it has stopped (\(reason)); the data and the backup are kept. To follow again, \(Self.copyRemedy)"
       (result.state, result.lagBytes, result.lagMilliseconds) = (.failed, nil, nil)
     }
+    previous = server.replay
+    if upstream != nil { tail = nil }
+    world.admit(upstream, mayConnect: mayConnect)
     return result
   }
 
-  private mutating func measure(
-    _ position: UInt64, _ local: Local, at now: Instant, into result: inout ExternalReplication
-  ) {
-    // After a failover, the new primary can be behind the positions of the old one.
-    if let first = samples.firstIndex(where: { $0.position > position }) {
-      samples[first].position = position
-      samples.removeSubrange((first + 1)...)
+  /// Asks the hosts until one can be followed, beginning with the one that was followed last.
+  private func search(in world: some StandbyWorld) -> [Answer] {
+    var answers: [Answer] = []
+    for host in hosts.filter({ $0 == run?.host }) + hosts.filter({ $0 != run?.host }) {
+      let answer: SourceAnswer = world.ask(host)
+      answers.append((host, answer))
+      if isFollowed(answer) { break }
     }
-    if samples.last?.position != position { samples.append((position, now)) }
-    let reached: Int = samples.prefix { $0.position <= local.replayed }.count
-    samples.removeFirst(reached)
-    hasCaughtUp = hasCaughtUp || reached > 0
-    if samples.count > Self.samplesMax {
-      samples = stride(from: 0, to: samples.count, by: 2).map {
-        (samples[min($0 + 1, samples.count - 1)].position, samples[$0].at)
+    return answers
+  }
+  private func isFollowed(_ answer: SourceAnswer) -> Bool {
+    if case .server(let server) = answer { server.isPrimary || hosts.count == 1 } else { false }
+  }
+  private static func describe(_ one: Answer) -> String {
+    switch one.answer {
+    case .server: "\(one.host) is a standby"
+    case .refusing(let reason), .changing(let reason), .silent(let reason): reason
+    }
+  }
+  private func failure(in world: some StandbyWorld) -> String? {
+    stored?.divergence?.reason ?? world.deadEnd ?? run?.failure
+  }
+
+  /// Describes the replication from a server that has answered, and returns whether the standby may stream from it.
+  private mutating func judge(
+    _ server: StandbyServerAnswer, in world: some StandbyWorld, into result: inout ExternalReplication
+  ) -> Bool {
+    guard let run, run.comparison == .same || run.comparison == .removed else {
+      result.problem = "the source is a standby that has less WAL than this one; check its own replication"
+      return false
+    }
+    if let replay = server.replay { lag.measure(run.last.position, replay, at: world.now, into: &result) }
+    let obstacle: String? =
+      StandbySource.isSelected(by: run.last.synchronousNames)
+      ? StandbySource.synchronousProblem : world.isShortOfSpace ? "the disk is nearly full; free some space" : nil
+    if let obstacle {
+      (result.state, result.problem) = (.failed, "it is suspended, because \(obstacle)")
+      return false
+    }
+    guard let replay = server.replay else {
+      result.state = .unknown
+      return true
+    }
+    // A server streams only after it has replayed the WAL that it already has.
+    if replay.isStreaming && upstream == run.host || replay.replayed > previous?.replayed ?? .max {
+      result.state = .running
+    } else {
+      result.problem =
+        "no WAL arrives (\(world.log.lastError ?? "see the instance's log")); if the source no longer has the WAL or "
+        + "the history of this standby, \(Self.copyRemedy)"
+    }
+    return true
+  }
+
+  // MARK: Remembering
+
+  /// Stores what the answers prove about the source's final shutdown.
+  private mutating func remember(_ answers: [Answer], _ server: StandbyServerAnswer, in world: some StandbyWorld) throws
+  {
+    if stored == nil {
+      memory = try world.loadMemory()
+      stored = memory
+    }
+    for (host, answer) in answers {
+      switch answer {
+      case .server(let found):
+        let isNew: Bool =
+          run?.host != host || run?.last.connection != found.connection || run?.last.timeline != found.timeline
+          || found.isPrimary && found.position < run?.last.position ?? 0
+        if isFollowed(answer) {
+          if isNew { run = Run(host: host, last: found) } else { run?.last = found }
+        }
+        guard let timeline = found.timeline else {
+          // A replica stays connected while its primary restarts, so each position counts that the WAL does not prove.
+          let own: UInt64 = server.replay.map { max($0.received, $0.replayed) } ?? 0
+          if found.position > own, memory.divergence == nil { raise(to: found.position, by: host) }
+          continue
+        }
+        // The shutdown that ends this run follows every position of the run, so the first one stands for them all.
+        if isNew { raise(to: found.position + 1, by: host) }
+        if timeline > memory.timeline { (memory.timeline, memory.witness) = (timeline, "\(host)") }
+        // Until the histories are known to be the same, the position says nothing about the standby's WAL.
+        if run?.comparison == nil, isNew || upstream == nil { try outdateReceivedWAL(by: host, in: world) }
+      case .refusing:
+        // A stream that continues belongs to a run that is already remembered.
+        guard server.replay?.isStreaming != true else { continue }
+        try outdateReceivedWAL(by: host, in: world)
+        upstream = nil
+      case .changing, .silent: continue
       }
     }
-    result.lagBytes = position - min(position, local.replayed)
-    let waited: Double = samples.first.map { Double(now.nanoseconds(since: $0.at)) / 1e6 } ?? 0
-    // The watch does not know for how long the standby had been behind before it started.
-    result.lagMilliseconds = hasCaughtUp ? waited : max(waited, local.commitAgeMilliseconds ?? 0)
+    try save(in: world)
   }
-}
-
-/// What the log of a standby's server says about its replication.
-struct StandbyLog: Sendable {
-  /// The messages after which retrying is useless, because the WAL is gone or the histories have diverged.
-  private static let finalMessages: [String] = [
-    "has already been removed", "forked off current database system timeline", "is not a child of",
-    "is not in this server's history", "database system identifier differs", "can no longer access replication slot",
-  ]
-
-  var lastError: String?
-  var finalError: String?
-  /// Whether replay has paused, because the source has raised a parameter such as `max_connections`.
-  var needsRestart: Bool = false
-
-  /// Returns the process and the severity, and the message, of a line that replication or replay has logged.
-  private static func parse(_ line: String) -> (head: Substring, message: String)? {
-    // "2026-12-19 17:00:00.123 UTC [4711] walreceiver FATAL:  …"; clients cannot forge the type of the process.
-    guard !line.hasPrefix("\t"), let start = line.firstRange(of: "] ")?.upperBound,
-      line[start...].hasPrefix("walreceiver ") || line[start...].hasPrefix("startup "),
-      let gap = line[start...].firstRange(of: ":  ")
-    else { return nil }
-    return (line[start..<gap.lowerBound], String(line[gap.upperBound...]))
+  private mutating func raise(to position: UInt64, by host: StandbySource.Host) {
+    if position > memory.needed { (memory.needed, memory.witness) = (position, "\(host)") }
   }
-  /// Returns the position of the record if a line says that the creation of a tablespace has failed.
-  static func failedTablespace(in line: String) -> String? {
-    guard line.contains("Tablespace/CREATE"), let (head, message) = parse(line), head == "startup CONTEXT" else {
-      return nil
+  /// Notes that no shutdown which the standby has already received is the final one, because a server still runs.
+  private mutating func outdateReceivedWAL(by host: StandbySource.Host, in world: some StandbyWorld) throws {
+    raise(to: try receivedWAL(in: world).end + 1, by: host)
+  }
+  private mutating func receivedWAL(in world: some StandbyWorld) throws -> WALTail {
+    let found: WALTail = try tail ?? world.receivedWAL()
+    if upstream == nil, previous?.isStreaming != true { tail = found }
+    return found
+  }
+  private mutating func save(in world: some StandbyWorld) throws {
+    guard memory != stored else { return }
+    try world.store(memory)
+    stored = memory
+  }
+
+  /// Finds out whether the server that has answered continues the standby's history, unless that is known.
+  private mutating func compare(in world: some StandbyWorld) throws {
+    guard let current = run, current.comparison == nil, current.failure == nil else { return }
+    let (host, isPrimary): (StandbySource.Host, Bool) = (current.host, current.last.isPrimary)
+    let tail: WALTail = try receivedWAL(in: world)
+    let comparison: WALComparison = try world.compare(tail, with: host)
+    let end: String = WALPosition.text(tail.end)
+    var reason: String?
+    switch comparison {
+    case .same, .removed:
+      // Migration: a release up to 0.6.0 may have appended the other history since, which changes the checksum.
+      if comparison == .same, memory.divergence?.checksum == tail.checksum { memory.divergence = nil }
+      // The commits that an earlier primary had beyond this one are lost to the source itself.
+      if isPrimary, memory.divergence == nil { memory.needed = max(current.last.position, tail.end) + 1 }
+    case .different:
+      reason = "\(host) was rolled back or replaced, because its WAL before \(end) differs from the standby's"
+    case .behind(let position):
+      guard isPrimary else { return }
+      reason =
+        "\(host) was rolled back, because its WAL ends at \(WALPosition.text(position)) and the standby's at \(end)"
+    case .forked(let timeline):
+      guard isPrimary || timeline > tail.timeline else { return }
+      reason = "timeline \(timeline) of \(host) has forked off before the standby's position \(end)"
     }
-    // The location of a tablespace inside the data directory is empty.
-    return message.prefixMatch(of: /WAL redo at ([0-9A-F]+\/[0-9A-F]+) for Tablespace\/CREATE: [0-9]+ "\//).map {
-      String($0.1)
-    }
+    if let reason, memory.divergence == nil { memory.divergence = .init(reason: reason, checksum: tail.checksum) }
+    run?.comparison = comparison
+    try save(in: world)
   }
 
-  mutating func note(_ line: String) {
-    guard let (head, message) = Self.parse(line) else { return }
-    if message.hasPrefix("started streaming WAL") { finalError = nil }
-    if head.hasSuffix("FATAL"), !message.contains("administrator command") { lastError = message }
-    if Self.finalMessages.contains(where: { message.contains($0) }) { finalError = message }
-    if message.contains("insufficient parameter settings") { needsRestart = true }
+  // MARK: Promoting
+
+  /// Asks every host of the source and the standby's server, and says whether a promotion would lose no commit.
+  mutating func judgePromotion(in world: some StandbyWorld) throws -> PromotionProof.Verdict {
+    let answers: [Answer] = hosts.map { ($0, world.ask($0)) }
+    let server: StandbyServerAnswer = world.askServer()
+    try remember(answers, server, in: world)
+    var proof: PromotionProof = PromotionProof(failure: failure(in: world), memory: memory, server: server)
+    proof.isShortOfSpace = world.isShortOfSpace
+    for (host, answer) in answers {
+      switch answer {
+      case .server(let found): if found.isPrimary { proof.running.append("\(host)") }
+      case .refusing(let reason): proof.running.append("\(host) (\(reason))")
+      case .changing: proof.changing.append("\(host)")
+      case .silent: break
+      }
+    }
+    if proof.running.isEmpty, server.replay?.isWaitingForWAL == true { proof.checkpoint = try world.lastCheckpoint() }
+    return proof.verdict
   }
 }
