@@ -48,11 +48,10 @@ package final class StandbySetup: Sendable {
     if file.isBegun == true, let version = file.initialVersion, version != survey.version {
       throw ControlError("cannot use --engine-version \(version), because the source has \(survey.version); omit it")
     }
-    guard file.isBegun == true || survey.superuser == file.superuser else {
-      throw ControlError("the source now has another superuser, \(printable(survey.superuser)); use a new directory")
-    }
     for note in survey.notes { LineWriter.output.add("  - " + printable(note)) }
-    (file.superuser, file.initialVersion) = (survey.superuser, survey.version)
+    // A later name of the superuser is taken when the recovery ends.
+    if file.isBegun == true { file.superuser = survey.superuser }
+    file.initialVersion = survey.version
     prepared.withLock { $0 = StandbyMode(source, survey: survey, copiesAgain: copiesAgain) }
   }
   private func source(of file: ClusterFile, in directory: String) throws -> StandbySource {

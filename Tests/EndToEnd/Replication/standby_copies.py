@@ -60,7 +60,7 @@ def names(space: Workspace) -> None:
         space.up("trial", "--copy-again")
         standby.follows(as_app(dba))
 
-        dba.sql("ALTER ROLE dba NOLOGIN; DELETE FROM accounts WHERE id > 50", "-c session_preload_libraries=")
+        dba.sql("ALTER ROLE dba NOLOGIN; DELETE FROM accounts WHERE id > 50", "options=-csession_preload_libraries=")
         standby.login.sees(COUNT, "50")
     standby.kill()
     space.up("trial")

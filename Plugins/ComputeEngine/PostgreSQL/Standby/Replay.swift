@@ -21,6 +21,8 @@ final class Replay: Sendable {
     /// The error with which the startup process is ending, if it says anything about the record.
     var failure: String?
     var hasLowLimit: Bool = false
+    /// Whether the WAL has more replication origins than the server has room for.
+    var lacksOrigins: Bool = false
     var isOver: Bool = false
   }
   private static let attemptsMax: Int = 8
@@ -33,7 +35,7 @@ final class Replay: Sendable {
   private static let localCauses: [String] = [
     "No space left", "quota exceeded", "File too large", "Input/output error", "Read-only file system",
     "Transport endpoint", "connection abort", "Stale file", "Too many open files", "emporarily unavailable",
-    "Interrupted system call", "memory", "terminating", "canceling", "replication state", "KnownAssignedXids",
+    "Interrupted system call", "memory", "terminating", "canceling", "KnownAssignedXids",
     "resource manager", "could not load library", "could not write", "could not extend", "could not fsync",
   ]
   private let state: Guarded<State> = Guarded(State())
@@ -73,7 +75,8 @@ final class Replay: Sendable {
       switch severity {
       case "DETAIL", "HINT": break
       case "FATAL", "PANIC":
-        state.hasLowLimit = Self.lowLimits.contains { message.contains($0) }
+        state.lacksOrigins = message.contains("could not find free replication state")
+        state.hasLowLimit = state.lacksOrigins || Self.lowLimits.contains { message.contains($0) }
         state.failure = state.hasLowLimit || Self.localCauses.contains { message.contains($0) } ? nil : message
       case "CONTEXT": state.end = state.failure.flatMap { Self.end(at: message, after: $0) } ?? state.end
       default: state.failure = nil
@@ -96,7 +99,8 @@ final class Replay: Sendable {
   ///
   /// `attempt` must pass the server's log to `note`, and give the server at least the limits of the control file.
   func run<T>(in data: StoppedData, _ attempt: ([String: String]) throws -> T) throws -> T {
-    var attempts: Int = 0
+    var (attempts, origins): (Int, Int?) = (0, nil)
+    let version: Int = Int(String(decoding: data.read("PG_VERSION"), as: UTF8.self).prefix(while: \.isNumber)) ?? 0
     while true {
       try withdrawFailedRecord(from: data)
       let target: End? = state.withLock { state in
@@ -104,12 +108,14 @@ final class Replay: Sendable {
         return state.end
       }
       var settings: [String: String] = ["log_error_verbosity": "default"]
+      settings[DataRequirements.originLimit(version: version)] = origins.map { "\($0)" }
       if let target {
         settings["recovery_target_lsn"] = WALPosition.text(target.position)
         settings["recovery_target_inclusive"] = "off"
       }
       do { return try attempt(settings) } catch {
         attempts += 1
+        if state.withLock({ $0.lacksOrigins }) { origins = (origins ?? 64) * 4 }
         guard attempts < Self.attemptsMax, state.withLock({ $0.hasLowLimit || $0.end != target }) else { throw error }
       }
     }
