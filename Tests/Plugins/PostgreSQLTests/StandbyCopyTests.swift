@@ -5,7 +5,9 @@ import Testing
 
 /// What a standby cluster copies, where its replay ends, and how it finds its logins, without any server.
 @Suite struct StandbyCopyTests {
-  private func bytes(_ value: UInt64, _ count: Int) -> [UInt8] { withUnsafeBytes(of: value) { Array($0.prefix(count)) } }
+  private func bytes(_ value: UInt64, _ count: Int) -> [UInt8] {
+    withUnsafeBytes(of: value) { Array($0.prefix(count)) }
+  }
 
   @Test func onlyTheFoldersOfTheServerAreData() {
     for path in ["base", "base/16384", "pg_xact", "pg_multixact/members", "pg_tblspc/16385/PG_15_202209061"] {

@@ -63,12 +63,14 @@ extension PostgreSQLEngine {
     -> PromotionReview
   {
     var (state, differences): (PromotionReview.Password, [String]) = (password == nil ? .missing : .different, [])
+    var superuser: String = options.superuser
     do {
       guard let server = servers.last, let files = standby.withLock({ $0?.files }) else {
         throw SQLError(.unavailable, "the standby is not running")
       }
       let session: PQSession = try PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 10_000)
-      state = try session.compare(password, withThatOf: options.superuser, matches)
+      superuser = try session.texts("SELECT rolname::text FROM pg_authid WHERE oid = 10").joined().joined()
+      state = try session.compare(password, withThatOf: superuser, matches)
       let settings: SourceSettings? = try SourceSettings.read(from: files)
       differences =
         settings?.differences(on: server, user: parameters.current, directory: directory)
@@ -78,7 +80,7 @@ extension PostgreSQLEngine {
     } catch {
       differences.append("The comparison is incomplete: \((error as? SQLError)?.message ?? "\(error)").")
     }
-    return PromotionReview(superuser: options.superuser, password: state, differences: differences)
+    return PromotionReview(superuser: superuser, password: state, differences: differences)
   }
   private func compareDatabases(of server: PostgreSQLServer, on session: PQSession, _ settings: SourceSettings?)
     throws(SQLError) -> [String]
@@ -86,8 +88,7 @@ extension PostgreSQLEngine {
     var needs: CatalogNeeds = try CatalogNeeds(of: server.installation, session.texts)
     var resorted: [String] = []
     for name in try session.texts(CatalogNeeds.databaseQuery).joined() {
-      var target: ConnectionTarget = server.ownTarget(for: .role)
-      (target.database, target.otherDatabases) = (name, [])
+      let target: ConnectionTarget = server.ownTarget(for: .role).only(name)
       let database: PQSession
       do throws(SQLError) { database = try PQSession(target, timeoutMilliseconds: 10_000) } catch {
         needs.unread.append(name)
