@@ -39,6 +39,14 @@
       #expect(mariadb.flavor == .mariadb && mariadb.series == "10.11")
     }
 
+    @Test func everySpellingOfAFolderLeadsToTheInstallation() throws {
+      let (place, link): (String, String) = (try install("8.4.2"), directory.path + "/link")
+      try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: place)
+      for spelling in [place + "/", place + "//", place + "/.", place + "/../bin", link, link + "/"] {
+        #expect(try MySQLInstallation.find(.mysql, in: [spelling]).base + "/bin" == place, "\(spelling)")
+      }
+    }
+
     @Test func aDatabaseGetsTheSeriesThatCreatedIt() throws {
       let places = try [install("8.0.33"), install("8.4.2")]
       #expect(try MySQLInstallation.find(.mysql, series: "8.4", in: places).version == [8, 4, 2])

@@ -22,9 +22,25 @@ extension PostgreSQLTests {
       let none = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(in: ["/nowhere"]) }
       #expect(none?.code == .notInstalled)
       #expect(none?.description.contains("apt-get install postgresql") == true)
-      let other = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(version: 12) }
-      #expect(other?.description.contains("apt-get install postgresql-12") == true)
+      let other = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(version: 13, in: []) }
+      #expect(other?.description.contains("apt-get install postgresql-13") == true)
       #expect(other?.description.contains("PATH") == true)
+    }
+
+    @Test func theAdviceForAnUnsupportedVersionCanBeFollowed() {
+      for version in [12, 19] {
+        let error = #expect(throws: ServerError.self) { try PostgreSQLInstallation.find(version: version, in: []) }
+        #expect(error?.detail == "is not supported; use version 13 to 18")
+      }
+      #expect(PostgreSQLInstallation.refusal(ofSource: 12).contains("pg_dump"))
+      #expect(PostgreSQLInstallation.refusal(ofSource: 19).contains("later release"))
+    }
+
+    @Test func everySpellingOfAFolderFindsTheSameServer() throws {
+      let server: PostgreSQLInstallation = try PostgreSQLInstallation.find()
+      let places: [String] = ["/", "//", "/.", "/../bin"].map { server.directory + $0 }
+      for place in places { #expect(try PostgreSQLInstallation.find(in: [place]) == server) }
+      #expect(PostgreSQLInstallation.all(in: places) == [server])
     }
 
     /// A server that is there and cannot be asked is not "not installed".

@@ -40,7 +40,8 @@
     {
       let oldest = flavor == .mysql ? [8, 0, 30] : [10, 11]
       var (others, seen) = ([String](), Set<[Int]>())
-      for path in places.flatMap({ [$0 + "/mariadbd", $0 + "/mysqld"] }) where SystemFiles.isExecutable(path) {
+      let paths: [String] = ProgramFolders.resolved(places).flatMap { [$0 + "/mariadbd", $0 + "/mysqld"] }
+      for path in paths where SystemFiles.isExecutable(path) {
         do throws(ServerError) {
           let found = try inspect(path)
           if found.flavor == flavor, !found.version.lexicographicallyPrecedes(oldest),

@@ -52,7 +52,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   ) -> (found: [PostgreSQLInstallation], others: [PostgreSQLInstallation], failure: ServerError?) {
     var found: [PostgreSQLInstallation] = []
     var failure: ServerError?
-    for place in places {
+    for place in ProgramFolders.resolved(places) {
       do throws(ServerError) { if let one = try inspect(place) { found.append(one) } } catch { failure = error }
     }
     let usable = found.filter { versions.contains($0.version) }
@@ -85,6 +85,16 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     return PostgreSQLInstallation(directory: directory, version: major, fullVersion: String(full))
   }
 
+  private static var range: String { "version \(versions.lowerBound) to \(versions.upperBound)" }
+  /// Explains what to do with a database whose major version is not supported.
+  static func refusal(ofSource version: Int) -> String {
+    let advice: String =
+      version < versions.lowerBound
+      ? "upgrade it with pg_upgrade first, or move it with pg_dump"
+      : "PostgreSQL cannot move a database to an earlier version, so it needs a later release of Borealis"
+    return "has version \(version), but only \(range) is supported; \(advice)"
+  }
+
   /// Returns the newest installation, optionally of one major version.
   ///
   /// - Parameters:
@@ -97,6 +107,9 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   ) throws(ServerError) -> PostgreSQLInstallation {
     let (found, others, failure) = discover(in: places)
     if let right = found.first(where: { version == nil || $0.version == version }) { return right }
+    if let version, !versions.contains(version) {
+      throw ServerError(.notInstalled, "PostgreSQL \(version)", "is not supported; use \(range)")
+    }
     if let failure { throw failure }
     if let version {
       let others =
@@ -107,7 +120,6 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
         "the database needs this version, which is not installed (\(others)); run 'apt-get install "
           + "postgresql-\(version)', or put its bin directory on the PATH of the cluster's process")
     }
-    let range = "version \(versions.lowerBound) to \(versions.upperBound)"
     // If an unsupported version is installed, the advice names the package of a supported version, because the default
     // package may be the unsupported version.
     throw ServerError(

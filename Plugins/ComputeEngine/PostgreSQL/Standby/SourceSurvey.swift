@@ -81,8 +81,7 @@ package struct SourceSurvey {
   }
   private static func startServer(version: Int, in work: String) throws(ServerError) -> PostgreSQLServer {
     guard PostgreSQLInstallation.versions.contains(version) else {
-      throw ServerError(
-        .notInstalled, "the source", "has the unsupported version \(version); use `borealis cutover` or a dump")
+      throw ServerError(.notInstalled, "the source", PostgreSQLInstallation.refusal(ofSource: version))
     }
     let places: [String] = [try PostgreSQLInstallation.find(version: version).directory]
     guard mkdir(work, 0o711) == 0, chmod(work, 0o711) == 0 else {
