@@ -11,6 +11,8 @@ package protocol SharedStorage: Sendable {
   func metadata() throws(StorageBackendError) -> VolumeMetadata?
   /// Refuses a policy that does not match the existing volume or, if there is no volume, does not suit the location.
   func check(_ policy: any ReplicationPolicy) throws(StorageBackendError)
+  /// Describes each current setting of the location that endangers commits, with its remedy.
+  func unsafeSettings() throws(StorageBackendError) -> [String]
   /// Locks the location, or throws `.locked` if a running process holds it.
   func hold() throws(StorageBackendError)
   /// Unlocks the location.

@@ -247,6 +247,7 @@ package struct DirectoryService: Sendable {
       listeners, AvailabilityRecorder(cluster, deployment, directory: directory), definition, security,
       EngineService(definition), BlueGreenWatch(definition), managed, aurora, DatabaseSampler(definition), proxy,
       StandbyService(definition: definition, early: earlyPromotion),
+      SharedStorageWatch(definition),
       SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners),
     ]
     let features: [any ClusterFeature] = all.compactMap(\.self)

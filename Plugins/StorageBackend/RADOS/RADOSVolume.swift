@@ -66,6 +66,18 @@
       try VolumeLayout.check(policy, zonePools: layout?.zonePools ?? options.zonePools, on: objects.connection)
     }
 
+    /// Describes each pool of the volume that can acknowledge a commit without redundancy, with the remedy.
+    package func unsafeSettings() throws(StorageBackendError) -> [String] {
+      let zonePools: [String] = try VolumeLayout.load(from: objects)?.zonePools ?? []
+      var found: [String] = []
+      // Several zone pools hold several copies, so none of them needs redundancy.
+      for pool in [options.pool] + (zonePools.count == 1 ? zonePools.filter { $0 != options.pool } : []) {
+        guard let weakness = try VolumeLayout.weakness(of: pool, on: objects.connection) else { continue }
+        found.append("\(weakness.detail); \(weakness.advice)")
+      }
+      return found
+    }
+
     /// The pools of the nodes, by zone.
     private func pools(_ layout: VolumeLayout?) -> [String] {
       let named = layout?.zonePools ?? options.zonePools

@@ -37,12 +37,13 @@
       }
     }
 
-    /// Refuses a pool with redundancy that can acknowledge a write which the loss of one disk would destroy.
-    static func checkMinimum(of pool: String, on connection: RADOSConnection) throws(StorageBackendError) {
+    /// Describes how a pool with redundancy can acknowledge a write that one lost disk would destroy, if it can.
+    static func weakness(of pool: String, on connection: RADOSConnection) throws(StorageBackendError)
+      -> (detail: String, advice: String)?
+    {
       func ask(_ command: String, _ arguments: [String: String]) throws(StorageBackendError) -> [String: Any] {
         try opening { () throws(RADOSFailure) in try connection.ask(command, arguments) }
       }
-      _ = try RADOSObjects(connection, pool: pool)
       let facts: [String: Any] = try ask("osd pool get", ["pool": pool, "var": "all"])
       // The number of disks that a write needs in order to be readable.
       var needed: Int = 1
@@ -51,10 +52,11 @@
       }
       guard let size = (facts["size"] as? NSNumber)?.intValue, size > needed,
         let minimum = (facts["min_size"] as? NSNumber)?.intValue, minimum <= needed
-      else { return }
-      throw .refusal(
+      else { return nil }
+      return (
         "with min_size \(minimum), the pool '\(pool)' can acknowledge a commit that is lost with a single disk",
-        "run `ceph osd pool set \(pool) min_size \(needed + 1)`")
+        "run `ceph osd pool set \(pool) min_size \(needed + 1)`"
+      )
     }
 
     /// Refuses a new volume if Ceph would replicate each of its several copies again, or if the loss of one disk could
@@ -63,7 +65,10 @@
       _ policy: any ReplicationPolicy, zonePools: [String], on connection: RADOSConnection
     ) throws(StorageBackendError) {
       let (options, copies) = (connection.options, policy.copies)
-      for pool in [options.pool] + (copies == 1 ? zonePools : []) { try checkMinimum(of: pool, on: connection) }
+      for pool in [options.pool] + (copies == 1 ? zonePools : []) {
+        _ = try RADOSObjects(connection, pool: pool)
+        if let found = try weakness(of: pool, on: connection) { throw .refusal(found.detail, found.advice) }
+      }
       let ways =
         "use the policy 'single' and let Ceph replicate the data, or give each of the \(policy.zones) zones "
         + "a pool of size 1 on separate disks (zonePools, --zone-pools)"
