@@ -96,7 +96,7 @@ package struct Succession: Codable, Hashable, Sendable {
   package let kind: Kind
   /// The successor's directory, the name of an imported cluster, or the destination that has the later commits.
   package let successor: String
-  /// The `DirectoryIdentity.id` of a successor that is a directory, or the history that has the later commits.
+  /// The ID of the successor's directory or of the imported cluster, or the history that has the later commits.
   package var successorID: String?
   /// The time of the record in nanoseconds since 1970, which also identifies it.
   package let time: UInt64

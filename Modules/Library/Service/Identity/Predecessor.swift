@@ -30,6 +30,19 @@ package struct Predecessor: Sendable {
     try IdentityGuard(directory).check(.succession)
     try Self.checkIsStopped(Self.successors(of: directory))
   }
+  /// Returns the move or the replacement by which another cluster has already taken this one's place, if any.
+  package func findSuccession() -> Succession? {
+    var known: IdentityFacts = IdentityFacts()
+    known.succession = former
+    known.revoked = directory.flatMap(DirectoryIdentity.load(from:))?.revoked ?? []
+    let facts: IdentityFacts = blocking { [witness, known] in
+      var facts: IdentityFacts = known
+      await witness?.addSuccession(to: &facts)
+      return facts
+    }
+    guard case .succeeded(let found)? = facts.refusal(of: .start) else { return nil }
+    return found.kind == .moved || found.kind == .replaced ? found : nil
+  }
   /// Records a succession wherever that is possible, and returns a warning if the cluster may not find it.
   @discardableResult
   package func record(_ succession: Succession) -> String? {

@@ -70,16 +70,18 @@ struct ImportCommand: ParsableCommand {
     let (service, password): (TransferClient, String) = (try TransferClient(directory: directory), try password())
     let moment: PointInTime? = try to.map(PointInTime.echoing)
     let opened: BackupSource = try source.open(for: moment ?? .latest)
-    let found: ImportSource = try ImportSource(opened, at: moment, stop: stop())
+    let predecessor: Predecessor = Predecessor(opened, namedAs: source.source)
+    var found: ImportSource = try ImportSource(opened, at: moment, stop: stop())
+    if found.doubt == nil { found.doubt = try doubt(after: predecessor.findSuccession(), service) }
     let commit: RestorePoint = RestorePoint(lsn: LSN(found.backup.lsn), time: found.backup.time)
     if move, let doubt = found.doubt {
       throw ControlError(
         "this would not be a move, because \(doubt). Start the source if it does not run, stop it in order, and specify "
           + "its directory or --stop-record; or omit --move to import a copy as of \(commit)")
     }
-    let moved: Predecessor? = found.doubt == nil ? Predecessor(opened, namedAs: source.source) : nil
+    let moved: Predecessor? = found.doubt == nil ? predecessor : nil
     try moved?.check()
-    let succession: Succession = newSuccession()
+    var succession: Succession = newSuccession()
     say(
       found.doubt.map { "importing a copy as of \(commit); this is not a move, because \($0)" }
         ?? "moving the cluster: the backup has its last commit (\(commit))")
@@ -96,6 +98,7 @@ struct ImportCommand: ParsableCommand {
       moved?.withdraw(succession)
     } onProgress: { progress in
       // The first report shows that the service has accepted the import.
+      succession.successorID = progress.cluster
       if last == nil, let warning = moved?.record(succession) { printToStderr(warning) }
       if last?.endpoint == nil, let endpoint = progress.endpoint {
         say("cluster \(identifier) accepts connections at \(endpoint)")
@@ -119,9 +122,20 @@ struct ImportCommand: ParsableCommand {
     say("cluster \(identifier) \(result), and no longer needs the source")
   }
 
+  /// Returns why the source cannot be moved after a succession, unless this command only repeats that move.
+  private func doubt(after earlier: Succession?, _ service: TransferClient) throws -> String? {
+    guard let earlier else { return nil }
+    if earlier.successor.hasPrefix(placePrefix), let id = earlier.successorID, try service.hasImported(id) { return nil }
+    let reason: String = "\(earlier.successor) has already taken the source's place"
+    guard move else { return reason }
+    throw ControlError(
+      "this would not be a move, because \(reason). Omit --move to import a copy; or delete that cluster, and run "
+        + "`borealis claim SOURCE --as original` first")
+  }
+
+  private var placePrefix: String { "the cluster \(identifier) of the service in " }
   private func newSuccession() -> Succession {
-    let place: String = "the cluster \(identifier) of the service in \(DirectoryIdentity.resolved(directory))"
-    return Succession(.moved, by: place, at: SystemClock.wallClock)
+    Succession(.moved, by: placePrefix + DirectoryIdentity.resolved(directory), at: SystemClock.wallClock)
   }
 
   /// Prints a line at once, because a script may wait for it.

@@ -40,6 +40,9 @@ package struct TransferClient {
     throw ControlError("the cluster has been deleted during its import")
   }
 
+  /// Returns whether the service has an imported cluster with a resource ID.
+  package func hasImported(_ cluster: String) throws -> Bool { try ask(.progress(cluster: cluster)).progress != nil }
+
   /// Waits until a failed cluster is gone, and returns false if it has become available instead.
   private func discard(_ cluster: String) throws -> Bool {
     var progress: ImportProgress? = try poll(.discard(cluster: cluster)) { _ in }
