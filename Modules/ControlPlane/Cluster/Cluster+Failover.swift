@@ -27,6 +27,7 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
+      try await checkWriterCanRestart()
       // `prepareHandover` may take long to write a checkpoint. It runs outside `serialized`, so that other changes of
       // the cluster can run meanwhile, including the replacement of a failed writer.
       if let old {

@@ -60,6 +60,8 @@ extension Cluster {
       // A client can still connect after this check, so `hasClients` is called again once routing has stopped. Checking
       // first avoids stopping the routing for a cluster that is in use.
       guard await !hasClients(members) else { return directory.noteWanted() }
+      // A cluster that could not resume keeps running, and its status says why.
+      guard (try? await checkWriterCanRestart()) != nil else { return directory.noteWanted() }
       guard await prepareEngines() else { return directory.noteWanted() }
       await readMeters()
       guard members.allSatisfy({ $0.state == .available }), directory.becomeDormant(unusedSince: moment) else { return }

@@ -1,6 +1,7 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisInstanceHost
+import BorealisSystem
 
 // These methods restart the engine of one instance without a failover.
 extension Cluster {
@@ -22,11 +23,19 @@ extension Cluster {
   }
 
   private func rebootWriter(_ writer: Member) async throws(ClusterError) {
+    try await checkWriterCanRestart()
     try await prepareStop(of: writer)
     try await holdingClients { () async throws(ClusterError) in
       await stopWriter(writer)
       try await restartWriter(writer.identifier, after: "a reboot")
     }
+  }
+  /// Throws if the installed version of the engine would not start a writer here, so that the running one must stay.
+  func checkWriterCanRestart() async throws(ClusterError) {
+    guard let versioned = engine.unwrapped(as: (any MinorVersionedEngine).self),
+      let obstacle = await onThread({ [identifier] in versioned.obstacleToRestart(of: identifier) })
+    else { return }
+    throw .refused("the writer keeps running, because a new one would not start on this machine: \(obstacle)")
   }
   func prepareStop(of writer: Member) async throws(ClusterError) {
     guard writer.state == .available, !isFenced, hosts?.isAssigned != false, volume?.hasWriteQuorum == true else {

@@ -256,6 +256,7 @@ extension Cluster {
   @discardableResult
   public func backtrack(to point: PointInTime) async throws(BackupError) -> BacktrackReport {
     do { try Feature.backtrack.check(engine: engine.name, layout) } catch { throw BackupError(.refused, "\(error)") }
+    do { try await checkWriterCanRestart() } catch { throw BackupError(.cluster, "\(error)") }
     let (history, found) = try await resolve(point, needsAllParts: false)
     do throws(BackupError) { _ = try await resolve(.latest) } catch {
       throw BackupError(

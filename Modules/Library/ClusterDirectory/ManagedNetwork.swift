@@ -75,7 +75,7 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
     package var hosts: [String]
     /// Whether all machines run a release that checks collation versions; nil means false.
     package var checksCollations: Bool?
-    /// The machines that can take the writer, while their minor versions of PostgreSQL differ across a boundary.
+    /// The machines that can take the writer, while a minor version of PostgreSQL on one precedes a boundary.
     package var versionSites: [WriterSite]?
     package var global: Global?
     package var blueGreen: BlueGreen?

@@ -26,6 +26,7 @@ struct PostgreSQLAdapter: ServerAdapter {
     options.isInDeployment = { [directory = Files.parent(of: settings.folder)] in BlueGreen.Record.exists(in: directory)
     }
     let engine: PostgreSQLEngine = try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
+    if let service = settings.network?.service { engine.setMachines(service.versionSites ?? []) }
     if let standby = settings.file.standbyOf {
       let source: StandbySource = try StandbySource(standby.connection, slot: standby.slot, isFromUser: false)
       engine.standby.withLock { $0 = StandbyMode(source) }

@@ -10,7 +10,7 @@ package struct WriterSite: Codable, Hashable, Sendable {
 
 /// An engine with minor versions after whose first write the earlier ones would damage the database.
 ///
-/// No call blocks, so the answers can be a few seconds old.
+/// Only `obstacleToRestart` blocks, so the other answers can be a few seconds old.
 package protocol MinorVersionedEngine: ComputeEngine {
   /// This machine's `WriterSite.versions`.
   var installedVersions: [String] { get }
@@ -20,4 +20,6 @@ package protocol MinorVersionedEngine: ComputeEngine {
   func reasonToYieldWriter(of cluster: String) -> String?
   /// Returns why a site with these versions must not write to the volume.
   func writerObstacle(of cluster: String, withVersions versions: [String]) -> String?
+  /// Returns why the writer would not start here again with the version that is installed now; blocks.
+  func obstacleToRestart(of cluster: String) -> String?
 }

@@ -49,7 +49,7 @@ private struct VersionedService {
       if let own = writer.flatMap({ MinorVersion(installed[$0.machine] ?? "") }) { required = max(required, own.floor) }
     }
   }
-  private func refusal(on machine: String) -> String? {
+  func refusal(on machine: String) -> String? {
     guard let own = MinorVersion(installed[machine] ?? ""), own >= required else { return "it is outdated" }
     let sites: [WriterSite] = ClusterTarget(catalog.clusters[0], in: catalog).network.service?.versionSites ?? []
     return own.isHeldBack(required: required, among: sites) ? "it is held back" : nil
@@ -107,8 +107,16 @@ private struct VersionedService {
       var service: VersionedService = try VersionedService(instances: 2)
       service.installed = Dictionary(uniqueKeysWithValues: zip(VersionedService.names, versions))
       service.settle(using: &random)
-      #expect(service.machines == ["a", "b"] && service.placement?.versionSites == nil)
+      #expect(service.machines == ["a", "b"] && service.writer != nil)
+      #expect((service.placement?.versionSites == nil) == versions.contains(VersionedService.new))
     }
+  }
+
+  @Test mutating func aHostHoldsBackAnUpdateThatTheLeaderHasNotSeen() throws {
+    var service: VersionedService = try VersionedService(instances: 1)
+    service.settle(using: &random)
+    service.installed["a"] = VersionedService.new
+    #expect(service.refusal(on: "a") == "it is held back")
   }
 
   /// The machines are updated in a random order, while writers restart and single machines fail.

@@ -2,6 +2,8 @@ import Borealis
 
 /// The operations behind `borealis patch` and `borealis upgrade --engine-version`.
 package enum EngineOperation {
+  /// The beginning of the status message that says why the running writer must not be restarted.
+  package static let unrestartable: String = "the writer would not start again on its machine"
   static let (patchName, upgradeName) = ("patch", "upgrade-engine")
   /// The internal operations with which the process that coordinates a patch or an upgrade runs a step on another host
   /// or in another Region.

@@ -105,7 +105,11 @@ final class EngineService: ClusterFeature {
       }
       status.addDefinitionProblems((engine.engine as? PostgreSQLEngine)?.notesOnOmittedParameters ?? [])
       if let problem = (engine.engine as? PostgreSQLEngine)?.versionProblem(of: engine.cluster) {
-        status.addDefinitionProblems(["a new writer would not start on this machine: \(problem)"])
+        let hasWriter: Bool = status.instances.contains { one in
+          one.isWriter && engine.engine.parameters.servers.contains { $0.instance.name == one.identifier }
+        }
+        let subject: String = hasWriter ? EngineOperation.unrestartable : "a new writer would not start on this machine"
+        status.addDefinitionProblems(["\(subject): \(problem)"])
       }
       return status
     }

@@ -4,7 +4,7 @@ import BorealisPostgreSQL
 
 // Keeps a failover possible while the machines have minor versions of PostgreSQL on both sides of a boundary.
 extension PlacementPlan {
-  /// Records the version that the volume requires, and the machines' versions for as long as they differ.
+  /// Records the version that the volume requires, and the machines' versions while one precedes a boundary.
   func noteVersions(of cluster: ClusterRecord, writer: ClusterPlacement.Host?, _ placement: inout ClusterPlacement) {
     guard let major = cluster.majorVersion else { return }
     func found(by hosts: [ClusterPlacement.Host]) -> MinorVersion? {
@@ -18,9 +18,9 @@ extension PlacementPlan {
     let sites: [WriterSite] = catalog.machines.filter(view.accepts).compactMap { machine in
       versions(on: machine.name).map { WriterSite(zone: machine.zone, versions: $0) }
     }
-    let floors: [MinorVersion] = sites.flatMap { $0.versions ?? [] }.compactMap { MinorVersion($0)?.floor }
-    let differ: Bool = floors.contains { one in floors.contains { $0.major == one.major && $0 != one } }
-    placement.versionSites = differ ? sites : nil
+    // A host sees an update of its own machine before the leader does. It must then know that the others are older.
+    let canDiffer: Bool = sites.flatMap { $0.versions ?? [] }.contains { MinorVersion($0)?.precedesBoundary == true }
+    placement.versionSites = canDiffer ? sites : nil
   }
 
   /// Returns whether a machine's version must not write to the cluster's volume.

@@ -49,7 +49,10 @@ struct ClusterObservation: Sendable {
   var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
   /// Whether the cluster is a primary that runs, but accepts no writes until it reaches a secondary or a user decides.
   var isWaitingPrimary: Bool { localRegion.map { $0.isPrimary && $0.state == .waiting } ?? false }
-  /// The version of the servers that run.
-  var engineVersion: String? { status?.instances.first(where: \.isAvailable)?.engineVersion }
+  /// The version of the writer, or of another server that runs if there is no writer.
+  var engineVersion: String? {
+    let available: [ClusterStatus.Instance] = status?.instances.filter(\.isAvailable) ?? []
+    return (available.first(where: \.isWriter) ?? available.first)?.engineVersion
+  }
   func instance(_ id: String) -> ClusterStatus.Instance? { status?.instances.first { $0.identifier == id } }
 }

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisPostgreSQL
 import BorealisService
 import BorealisSystem
 
@@ -16,7 +17,7 @@ extension StepRunner {
       try process.perform(record.placement == nil ? ManagedOperation.reboot(instance: id) : .reboot(id))
       post("DB instance restarted", "availability", instance: id)
     case .backtrack(let id): return try finish(command, failure: try backtrack(id))
-    case .patch: try process.perform(EngineOperation.patch())
+    case .patch: return try finish(command, failure: try patch())
     case .upgrade(let version): return try finish(command, failure: try upgrade(to: version))
     case .promote(let allowsDataLoss):
       if plan.seen.localRegion?.isPrimary != true || allowsDataLoss && plan.seen.isWaitingPrimary {
@@ -38,14 +39,13 @@ extension StepRunner {
 
   /// Removes a command from the catalog and records its outcome, in one atomic change.
   func finish(_ command: ClusterCommand, failure: String?) throws {
+    let running: String? = command == .patch && failure != nil ? observeVersion() ?? plan.seen.engineVersion : nil
     try supervisor.change { catalog in
       catalog.update(cluster: record.id) { current in
         if let index = current.commands.firstIndex(of: command) { current.commands.remove(at: index) }
         if case .upgrade = command { current.upgrade = nil }
         // The request has already recorded the new version, and could not be repeated if that stayed.
-        if command == .patch, failure != nil, current.majorVersion != nil, let running = plan.seen.engineVersion {
-          current.engineVersion = running
-        }
+        if let running, current.majorVersion != nil { current.engineVersion = running }
         guard case .backtrack(let id) = command else { return }
         current.update(backtrack: id, to: failure == nil ? .completed : .failed)
       }
@@ -59,6 +59,17 @@ extension StepRunner {
     let isUpgraded: Bool = command == .upgrade(to: supervisor.store.current.cluster(id: record.id)?.engineVersion ?? "")
     post("The \(command.title) was not \(isUpgraded ? "completed" : "carried out"): \(failure)", "failure")
   }
+
+  /// Restarts the servers with their installed versions, and returns a failure if that is not the requested version.
+  private func patch() throws -> String? {
+    try process.perform(EngineOperation.patch())
+    // The request was compared with the leader's installation, which can be newer than that of the writer's machine.
+    guard record.majorVersion != nil, let requested = MinorVersion(record.engineVersion),
+      let running = observeVersion().flatMap({ MinorVersion($0) }), running < requested
+    else { return nil }
+    return "the machine of the writer has only version \(running); install \(requested) there, and request it again"
+  }
+  private func observeVersion() -> String? { ClusterObservation(process: process.observe()).engineVersion }
 
   /// Backtracks at most once, because a repetition would undo the commits made since the first backtrack.
   ///

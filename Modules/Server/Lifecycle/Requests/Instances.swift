@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisService
 import BorealisSystem
 
 /// The settings of an instance that can be chosen at its creation and changed later.
@@ -114,6 +115,7 @@ extension LifecycleService {
       if let wanted = instanceClass ?? (settings.timing == .withDeferred ? instance.deferredClass : nil) {
         let changed = try resized(instance, to: wanted, in: cluster, catalog: catalog)
         let waits = settings.timing == .deferred && wanted != instance.instanceClass
+        if !waits, wanted != instance.instanceClass { try checkCanRestart(instance, of: cluster) }
         if waits { instance.deferredClass = wanted } else { instance = changed }
       }
       cluster.instances[index] = instance
@@ -138,6 +140,7 @@ extension LifecycleService {
       guard !cluster.commands.contains(.reboot(instance: instance.id)) else {
         throw instance.stateError("is already rebooting. Wait until it is available.")
       }
+      try checkCanRestart(instance, of: cluster)
       cluster.commands.append(.reboot(instance: instance.id))
       // As in RDS, the cluster that a blue/green switch has replaced stays read-only until a reboot. A cluster that
       // still belongs to a deployment stays read-only even then.
@@ -161,6 +164,14 @@ extension LifecycleService {
       }
       _ = try catalog.store(cluster)
     }
+  }
+
+  /// Throws if the instance is a writer that its host would refuse to restart, so that no request is half applied.
+  private func checkCanRestart(_ instance: InstanceRecord, of cluster: ClusterRecord) throws(LifecycleError) {
+    guard let seen = supervisor.observation(of: cluster.id), seen.instance(instance.id)?.isWriter == true,
+      let problem = seen.status?.definitionProblems?.first(where: { $0.contains(EngineOperation.unrestartable) })
+    else { return }
+    throw instance.stateError("cannot be restarted now: \(problem).")
   }
 
   /// Returns a copy of the instance that has the class `name` and no deferred class change.

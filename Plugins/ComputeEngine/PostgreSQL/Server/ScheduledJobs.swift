@@ -14,7 +14,7 @@ package enum ScheduledJobs {
   /// Returns whether a value of the parameter stops the jobs.
   package static func areOff(_ value: String?) -> Bool { !["on", ""].contains(value?.lowercased() ?? "") }
   /// Returns whether a value of `shared_preload_libraries` has a library that is not known to run no jobs.
-  static func mayExist(in libraries: String) -> Bool {
+  package static func mayExist(in libraries: String) -> Bool {
     let inert: [String] = ["auth_delay", "auto_explain", "passwordcheck", "pg_stat_statements", "pgaudit"]
     return libraries.split { ", '\"".contains($0) }.contains { !inert.contains(String($0)) }
   }

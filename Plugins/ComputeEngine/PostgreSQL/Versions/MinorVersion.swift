@@ -33,6 +33,8 @@ package struct MinorVersion: Comparable, Sendable, CustomStringConvertible {
 
   /// The oldest version that may write after this one has.
   package var floor: MinorVersion { Self.boundaries.last { $0.major == major && $0 <= self } ?? firstOfMajor }
+  /// Whether an update of this version can cross a boundary.
+  package var precedesBoundary: Bool { Self.boundaries.contains { $0.major == major && self < $0 } }
   /// The requirement of a volume to which every minor version may write.
   package var firstOfMajor: MinorVersion { MinorVersion(major, 0) }
   /// The boundary that has introduced the versions of composite types, if the major version has one.

@@ -42,7 +42,7 @@ extension PostgreSQLEngine: MinorVersionedEngine {
   package func setOtherHosts(_ hosts: [WriterSite]?, ownZone: String?) {
     versions.withLock { ($0.otherHosts, $0.ownZone) = (hosts, ownZone) }
   }
-  /// Sets the machines of the cluster's service, or none if they do not differ across a boundary.
+  /// Sets the machines of the cluster's service, or none if all their versions are beyond the boundaries.
   package func setMachines(_ machines: [WriterSite]) { versions.withLock { $0.machines = machines } }
 
   package func reasonToYieldWriter(of cluster: String) -> String? {
@@ -64,6 +64,10 @@ extension PostgreSQLEngine: MinorVersionedEngine {
   /// Returns why a writer would not start here with the version that is installed now; blocks.
   package func versionProblem(of cluster: String) -> String? {
     writerObstacle(of: cluster, withVersions: surveyVersions()) ?? reasonToYieldWriter(of: cluster)
+  }
+  package func obstacleToRestart(of cluster: String) -> String? {
+    // A standby only replays what its source has written.
+    standby.withLock { $0 == nil } ? versionProblem(of: cluster) : nil
   }
   @discardableResult
   fileprivate func surveyVersions() -> [String] {

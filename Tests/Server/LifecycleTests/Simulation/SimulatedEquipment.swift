@@ -43,7 +43,7 @@
     func requireMarks(_ marks: @escaping @Sendable () -> [DestinationMark]) { requiredMarks = marks }
 
     func installedEngines() -> [MachineFacts.Engine] {
-      own.equipment.hasEngine ? [.init(name: "postgresql", series: "15", version: "15.18")] : []
+      own.equipment.hasEngine ? [.init(name: "postgresql", series: "15", version: "15.20")] : []
     }
     func fingerprint(ofKey reference: String) throws -> String? {
       _ = try world.keys.wrap(with: reference)
