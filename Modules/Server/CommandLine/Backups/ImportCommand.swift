@@ -125,7 +125,9 @@ struct ImportCommand: ParsableCommand {
   /// Returns why the source cannot be moved after a succession, unless this command only repeats that move.
   private func doubt(after earlier: Succession?, _ service: TransferClient) throws -> String? {
     guard let earlier else { return nil }
-    if earlier.successor.hasPrefix(placePrefix), let id = earlier.successorID, try service.hasImported(id) { return nil }
+    if earlier.successor.hasPrefix(placePrefix), let id = earlier.successorID, try service.hasImported(id) {
+      return nil
+    }
     let reason: String = "\(earlier.successor) has already taken the source's place"
     guard move else { return reason }
     throw ControlError(

@@ -79,6 +79,7 @@ extension ClusterPlan {
     guard let found = seen.instance(instance.id), !seen.isWaitingPrimary else { return .starting }
     if isModified(instance) || seen.modifying == .instance(instance.id) || needsRestart { return .modifying }
     if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }
+    if writerWithWrongJobs == instance.id { return .rebooting }
     guard cluster.isApplyingParameters else { return .available }
     return seen.failing.contains(.parameters) ? .incompatibleParameters : .modifying
   }

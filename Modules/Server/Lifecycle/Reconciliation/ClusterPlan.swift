@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisPostgreSQL
 
 /// One action that brings a cluster closer to its target.
 ///
@@ -46,6 +47,8 @@ enum ClusterStep: Equatable, Sendable {
   case advance(BlueGreenRecord)
   /// Ends the cluster's part in a blue/green deployment that no longer replicates or no longer exists.
   case leaveDeployment
+  /// Restarts a writer whose scheduled jobs must begin or end, because its cluster has or has not become production.
+  case switchJobs(writer: String)
   case perform(ClusterCommand)
   /// Fails a queued command, such as a reboot, because the cluster is not meant to run.
   case abandon(ClusterCommand)
@@ -71,6 +74,7 @@ enum ClusterStep: Equatable, Sendable {
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
     case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
     case .snapshot(let id): .snapshot(id)
+    case .switchJobs: .parameters
     case .perform, .abandon: .command
     case .advance, .leaveDeployment: .deployment
     }
@@ -185,6 +189,8 @@ struct ClusterPlan {
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
     guard target.staysUp else { return steps + snapshots }
+    // This precedes the end of a blue/green switch, so that the restart happens while the gateways hold back clients.
+    if let writer = writerWithWrongJobs { steps.append(.switchJobs(writer: writer)) }
     steps += deploymentSteps
     if record.pendingPassword != nil { steps.append(.setPassword) }
     steps += snapshots
@@ -258,6 +264,11 @@ struct ClusterPlan {
       || record.replication != nil && status.regions == nil
   }
   var hasToLeaveDeployment: Bool { seen.isInDeployment && target.deployment?.isReplicating != true }
+  /// The writer, if it runs scheduled jobs although it should not, or the reverse.
+  var writerWithWrongJobs: String? {
+    seen.status?.instances.first { $0.isWriter && $0.pendingRestart?.contains(ScheduledJobs.parameter) == true }?
+      .identifier
+  }
   var hasOtherNames: Bool {
     let wanted = target.network
     return seen.network.map {

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisPostgreSQL
 import BorealisService
 import BorealisSystem
 
@@ -79,7 +80,13 @@ struct ClusterTarget: Equatable, Sendable {
     let isSecondary = global.map { $0.members.first != record.id } ?? false
     var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
     if record.isRecovering == true { chosen = EngineKind.withoutLiveCopyParameter(chosen) }
-    if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
+    if record.isReadOnly == true {
+      chosen["default_transaction_read_only"] = "on"
+      // Only production runs the jobs. A cluster without a scheduler gets no parameter, which saves it a restart.
+      if ScheduledJobs.mayExist(in: chosen["shared_preload_libraries"] ?? "") {
+        chosen[ScheduledJobs.parameter] = "off"
+      }
+    }
     if record.engine == "postgresql", let names = catalog.furtherExtensions?.names, !names.isEmpty {
       chosen[AllowedExtensions.serverParameter] = names.joined(separator: ",")
     }

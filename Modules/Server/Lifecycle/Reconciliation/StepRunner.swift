@@ -63,6 +63,7 @@ struct StepRunner {
     case .snapshot(let id): try takeSnapshot(id)
     case .advance(let deployment): try advance(deployment)
     case .leaveDeployment: try leaveDeployment()
+    case .switchJobs(let writer): try perform(.reboot(instance: writer))
     case .perform(let command): try perform(command)
     case .abandon(let command): try finish(command, failure: "the cluster is not running")
     }

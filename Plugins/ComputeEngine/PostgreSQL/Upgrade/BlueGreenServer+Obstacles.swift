@@ -25,10 +25,10 @@ extension BlueGreenServer {
           datname) FROM pg_database WHERE NOT datallowconn AND datname !~ '^template[01]$'
       """)
     for database in databases {
-      // The copy accepts writes between its first start and the beginning of the replication.
+      // A job is no client, so it could write while a switch holds the clients back.
       if !isSetUp, try hasActiveJobs(in: database) {
         found.append(
-          "in database \(database), the jobs of pg_cron would run on both clusters; deactivate them with cron.alter_job "
+          "in database \(database), the jobs of pg_cron could write during the switch; deactivate them with cron.alter_job "
             + "until the switchover")
       }
       if isSetUp, try !Self.isPublished(database, client) {
