@@ -96,7 +96,7 @@ def standby(binary: str) -> None:
         fleet.until("the check explains the state", lambda: REFUSAL in trial.ask("check", fails=None))
         source.stop("fast")
         contains(trial.ask("promote", "--force", fails=True), "remains a standby", REFUSAL)
-        updated(trial).ask("promote")
+        updated(trial).ask("promote", "--accept-differences", "--password-file", str(source.path / "password"))
         sql(trial, INSERT)
         equal(sql(trial, TOTAL), "40")
 

@@ -86,7 +86,7 @@ def follow_and_promote(space: Workspace) -> None:
         expected = digest(source.login)
         source.stop("fast")
         Path("password").write_text("chosen-Password-2\n")
-        contains(standby.tool("promote", "--password-file", "password"), "every commit")
+        contains(standby.tool("promote", "--password-file", "password", "--accept-differences"), "every commit")
         ledger.login = standby.login
         ledger.advance()
         ledger.end(TIMEOUT)
@@ -186,7 +186,7 @@ def changing_source(space: Workspace) -> None:
         space.up("trial", "--copy-again")
         standby.follows(source.login)
         source.stop("fast")
-        contains(standby.tool("promote"), "drop its replication slot trial")
+        contains(standby.promote(), "drop its replication slot trial")
         equal(space.sql("trial", "SELECT gid FROM pg_prepared_xacts"), "open")
 
 
@@ -277,7 +277,7 @@ def partners(space: Workspace) -> None:
         # The proof of the shutdown survives a crash.
         standby.kill()
         space.up("trial")
-        standby.tool("promote")
+        standby.promote()
         standby.login.sees("SELECT count(*) FROM feed", "2")
 
 
@@ -381,7 +381,7 @@ def after_promotion(space: Workspace) -> None:
         standby.tool("snapshot create", "following")
         expected = digest(source.login)
         source.stop("fast")
-    standby.tool("promote")
+    standby.promote()
     proxy = replace(standby.login, port=free_port())
     standby.tool("proxy add", "--port", str(proxy.port))
     change(proxy)

@@ -180,7 +180,7 @@ def take_over(space: Workspace) -> None:
             ledger.measure_pause()
             space.run(*AS_POSTGRES, str(BINARIES / "pg_ctl"), "stop", "-m", "fast", "-D", "patroni/b")
             began = time.monotonic()
-            contains(standby.tool("promote"), "every commit")
+            contains(standby.promote(), "every commit")
             seconds = time.monotonic() - began
             # The updates stay away, so that the rows can be compared with those of the remaining replica.
             standby.tool("snapshot create", "promoted")

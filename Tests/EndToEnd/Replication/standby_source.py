@@ -96,6 +96,11 @@ class Standby:
     def tool(self, command: str, *arguments: str, code: int = 0) -> str:
         return self.space.tool(*command.split(), self.name, *arguments, code=code)
 
+    def promote(self, code: int = 0) -> str:
+        """Promotes the cluster without force, and accepts that it differs from the source."""
+        Path("superuser-password").write_text("promoted-Password-3\n")
+        return self.tool("promote", "--accept-differences", "--password-file", "superuser-password", code=code)
+
     def replication(self) -> dict[str, Any]:
         """The state of the replication in the status, which is empty while the instance starts."""
         status = json.loads(self.tool("status", "--json").splitlines()[0])

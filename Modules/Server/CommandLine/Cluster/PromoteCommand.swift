@@ -13,14 +13,27 @@ struct PromoteCommand: ParsableCommand {
       Shut the source down cleanly first, and keep it down. The command waits until the source's shutdown checkpoint \
       has been replayed as the last record, so that no commit is lost. It then restarts the instance as a primary.
 
+      It refuses while the cluster differs from the source, and lists the differences. Run it before the shutdown to \
+      read that list.
+
       Example:
-        borealis promote /srv/shop
+        borealis promote /srv/shop --password-file superuser-password --accept-differences
       """)
   @Argument(help: "The cluster directory.") var directory: String
-  @Flag(help: "Promote even if the source is running or commits may be missing. This also ends the subscriptions.")
+  @Flag(help: "Promote although the cluster differs from the source in the ways that the command lists.")
+  var acceptDifferences: Bool = false
+  @Flag(
+    help: """
+      Promote even if the source is running or commits may be missing. This implies --accept-differences, and ends the \
+      subscriptions.
+      """)
   var force: Bool = false
   @Option(
-    help: ArgumentHelp("The file with the superuser's future password. Default: a generated one.", valueName: "file"))
+    help: ArgumentHelp(
+      """
+      The file with the superuser's future password. Without --force, it is required if the superuser has a password \
+      on the source. Default: a generated one.
+      """, valueName: "file"))
   var passwordFile: String?
 
   func run() throws {
@@ -29,14 +42,20 @@ struct PromoteCommand: ParsableCommand {
       return String(text.prefix { !$0.isNewline })
     }
     let slot: String? = try ClusterFile.existing(in: directory).standbyOf?.slot
+    let operation: ManagementOperation = PromoteOperation.promote(
+      isForced: force, acceptsDifferences: acceptDifferences, password: password)
     let results: [String: String] = try ControlClient(directory: directory, duringStart: true)
-      .perform(PromoteOperation.promote(isForced: force, password: password)) { printToStderr(printable($0)) }
+      .perform(operation) { printToStderr(printable($0)) }
     let position: String = results["position"] ?? ""
     print(
       force
         ? "The cluster accepts writes. It may lack any commit that the source has made after \(position)."
         : "The cluster accepts writes. It has every commit up to the source's shutdown checkpoint at \(position).")
     print("Keep the source down, and point the application at this cluster.")
+    if let differences = results["differences"]?.split(separator: "\n"), !differences.isEmpty {
+      print(printable("It differs from the source:" + differences.map { "\n  - " + $0 }.joined()))
+    }
+    if let note = results["password"] { print(printable(note)) }
     if password == nil {
       print("`borealis secrets password \(ShellWord.quoted(directory))` prints the superuser's new password.")
     }

@@ -166,6 +166,9 @@ package struct PostgreSQLExport {
       }
     }
     limits["max_prepared_transactions"] = try DataRequirements(job.files).preparedTransactions
+    let origins: (name: String, value: Int) = try AdoptedParameters(job.files)
+      .originsForReplay(version: installation.version)
+    limits[origins.name] = origins.value
     // A cluster's own WAL must be replayed whole.
     try stopped.unlockingIfNeeded { try isStandby ? replay.run(in: stopped, attempt) : attempt([:]) }
     if let end = replay.end { result.notes.append("T\(end.loss.dropFirst()).") }

@@ -16,8 +16,11 @@ extension PostgreSQLEngine {
   /// Unless `isForced` is set, it first waits until the standby has provably replayed the source's last commit. A
   /// forced promotion needs neither the source nor a server. After a success, no server starts until `endPromotion`.
   ///
+  /// `approve` can refuse a promotion that has been proved. It may take long, so the proof is then repeated.
+  ///
   /// - Returns: The position of the shutdown checkpoint, or one that has been replayed if `isForced` is set.
-  package func beginPromotion(isForced: Bool, onWait: (String) -> Void) throws -> String {
+  package func beginPromotion(isForced: Bool, approve: () throws -> Void, onWait: (String) -> Void) throws -> String {
+    var isApproved: Bool = isForced
     var (last, deadline): (String, ContinuousClock.Instant) = ("", .now)
     while true {
       guard let mode = standby.withLock({ $0 }), mode.files != nil || mode.survey == nil else {
@@ -30,6 +33,10 @@ extension PostgreSQLEngine {
           verdict =
             try isForced
             ? .proved(replayedPosition(of: server, files)) : server.flatMap(StandbyMonitor.judgePromotion) ?? verdict
+          if case .proved = verdict, !exchange(&isApproved, with: true) {
+            try approve()
+            continue
+          }
           if case .proved = verdict { try record(isForced ? .forced : .promoted, on: files) }
         } catch let error as FileSystemError {
           // The files are closed between two starts of the instance.

@@ -12,6 +12,8 @@ package struct PromotionReview: Equatable, Sendable {
     case unset
     /// The superuser has a password, and the user has given none.
     case missing
+    /// The superuser's password could not be read.
+    case unknown
     case same
     case different
   }
@@ -27,6 +29,7 @@ package struct PromotionReview: Equatable, Sendable {
     return switch password {
     case .unset: nil
     case .missing: "\(subject) is replaced by a generated one, so clients with the source's password cannot log in."
+    case .unknown: "\(subject) is replaced, and could not be compared with the one on the source."
     case .same: "\(subject) matches the one on the source."
     case .different: "\(subject) does not match the one on the source, so clients with that one cannot log in."
     }
@@ -62,13 +65,13 @@ extension PostgreSQLEngine {
   package func reviewPromotion(password: String?, directory: String, matches: (ScramVerifier, String) -> Bool)
     -> PromotionReview
   {
-    var (state, differences): (PromotionReview.Password, [String]) = (password == nil ? .missing : .different, [])
+    var (state, differences): (PromotionReview.Password, [String]) = (password == nil ? .missing : .unknown, [])
     var superuser: String = options.superuser
     do {
       guard let server = servers.last, let files = standby.withLock({ $0?.files }) else {
         throw SQLError(.unavailable, "the standby is not running")
       }
-      let session: PQSession = try PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 10_000)
+      let session: PQSession = try .forReview(server.ownTarget(for: .role))
       superuser = try session.texts("SELECT rolname::text FROM pg_authid WHERE oid = 10").joined().joined()
       state = try session.compare(password, withThatOf: superuser, matches)
       let settings: SourceSettings? = try SourceSettings.read(from: files)
@@ -88,9 +91,9 @@ extension PostgreSQLEngine {
     var needs: CatalogNeeds = try CatalogNeeds(of: server.installation, session.texts)
     var resorted: [String] = []
     for name in try session.texts(CatalogNeeds.databaseQuery).joined() {
-      let target: ConnectionTarget = server.ownTarget(for: .role).only(name)
       let database: PQSession
-      do throws(SQLError) { database = try PQSession(target, timeoutMilliseconds: 10_000) } catch {
+      do throws(SQLError) { database = try .forReview(server.ownTarget(for: .role).only(name)) } catch {
+        guard error.isAnswer else { throw error }
         needs.unread.append(name)
         continue
       }
@@ -112,6 +115,12 @@ extension PQSession {
   /// Runs a query whose columns have the type `text`, as a `TextQuery` does.
   func texts(_ sql: String) throws(SQLError) -> [[String]] {
     try query(sql, parameters: []).map { row in row.values.map { if case .text(let text) = $0 { text } else { "" } } }
+  }
+  /// Connects with a timeout for locks, which replay holds for as long as a transaction of a lost source is open.
+  fileprivate static func forReview(_ target: ConnectionTarget) throws(SQLError) -> PQSession {
+    let session: PQSession = try PQSession(target, timeoutMilliseconds: 10_000)
+    _ = try session.execute("SET lock_timeout = '5s'", parameters: [])
+    return session
   }
   /// Compares a password with the first superuser's, without sending it to the server.
   fileprivate func compare(_ password: String?, withThatOf role: String, _ matches: (ScramVerifier, String) -> Bool)

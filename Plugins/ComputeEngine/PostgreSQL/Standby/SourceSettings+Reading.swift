@@ -1,5 +1,6 @@
 import BorealisComputeEngine
 import BorealisFileSystem
+import BorealisSystem
 
 extension SourceSettings {
   /// Selects the name, the session's value, the default, the unit, the context, the type, and who has set the value.
@@ -64,8 +65,9 @@ struct SourceSettingsWatch {
 
   /// What the source has answered before its settings were last read.
   private var seen: [[String]] = []
-  private var callsUntilRetry: Int = 0
+  /// What it has answered before the last attempt that has failed.
   private var failed: [[String]] = []
+  private var callsUntilRetry: Int = 0
 
   /// Reads the settings if they may have changed, and returns whether the server must restart with a higher limit.
   ///
@@ -75,8 +77,10 @@ struct SourceSettingsWatch {
   ) throws -> Bool {
     // A new session of another server, or of one that has restarted, has another load time.
     let state: [[String]] = try session.rows(
-      "SELECT pg_conf_load_time(), pg_has_role('pg_read_all_settings', 'USAGE'), ARRAY(\(SourceSettings.slotQuery(of: source)))"
-    )
+      """
+      SELECT pg_conf_load_time(), pg_has_role('pg_read_all_settings', 'USAGE'),
+        ARRAY(\(SourceSettings.slotQuery(of: source)))
+      """)
     callsUntilRetry -= 1
     guard state != seen, state != failed || callsUntilRetry <= 0 else { return false }
     let stored: SourceSettings? = try SourceSettings.read(from: files)
@@ -84,9 +88,11 @@ struct SourceSettingsWatch {
     do throws(SQLError) { settings = try SourceSettings(of: source, on: session) } catch {
       (seen, failed, callsUntilRetry, settings) = ([], state, Self.retryCalls, stored)
       settings?.isStale = true
-      server.configuration.onLog("borealis WARNING:  the source's parameters could not be read: \(error.message)")
+      server.configuration.onLog(
+        "[\(getpid())] borealis WARNING:  the source's parameters could not be read: \(error.message)")
     }
-    guard let settings else { return false }
+    // The files of a server that has ended may already belong to the next one.
+    guard let settings, server.isRunning else { return false }
     if settings != stored { try settings.write(to: files) }
     let adopted: AdoptedParameters = AdoptedParameters(settings)
     try server.adopt(adopted)

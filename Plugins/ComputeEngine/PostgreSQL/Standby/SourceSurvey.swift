@@ -31,7 +31,6 @@ package struct SourceSurvey {
     SELECT coalesce(to_jsonb(c)->>'colllocale', to_jsonb(c)->>'colliculocale', collcollate::text),
       pg_collation_actual_version(oid) FROM pg_collation c WHERE collprovider = 'i' AND \(SortOrder.isUsed)
     """
-  static let hasMD5Password: String = "rolcanlogin AND starts_with(rolpassword, 'md5')"
   private static let catalogTimeout: Duration = .seconds(300)
 
   private let source: StandbySource
@@ -242,8 +241,5 @@ package struct SourceSurvey {
   }
   private mutating func note(_ text: String, _ names: [String]) {
     if let note = sentence(text, names, limit: .max) { notes.append(note) }
-  }
-  static func note(onMD5Roles names: [String]) -> String {
-    "These roles have MD5 passwords, and cannot log in until the source gives them SCRAM passwords: \(names)"
   }
 }

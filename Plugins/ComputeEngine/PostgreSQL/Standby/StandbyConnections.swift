@@ -43,6 +43,7 @@ final class StandbyConnections: StandbyWorld {
   /// The segments of the last result of `receivedWAL`.
   private var segments: [WALSegment] = []
   private var hasListedRoles: Bool = false
+  private var settings: SourceSettingsWatch = SourceSettingsWatch()
 
   init(
     _ starter: ServerStarter, _ source: StandbySource, _ files: VolumeFileSystem, _ server: PostgreSQLServer,
@@ -108,6 +109,19 @@ final class StandbyConnections: StandbyWorld {
     return comparison
   }
 
+  /// Records the settings of the server that the standby follows, and adopts them.
+  func followSettings() {
+    guard let session = remote?.session, session.host == upstream else { return }
+    do {
+      guard try settings.update(from: source, on: session, server, files) else { return }
+      server.replication.standbyLog.withLock { $0.needsRestart = true }
+    } catch is SQLError {
+      // The next step reports the lost connection.
+    } catch {
+      server.configuration.onLog("[\(getpid())] borealis WARNING:  the source's parameters are not adopted: \(error)")
+    }
+  }
+
   // MARK: The standby's server
 
   func askServer() -> StandbyServerAnswer {
@@ -125,9 +139,7 @@ final class StandbyConnections: StandbyWorld {
   }
   private func replay(on session: PQSession) throws(SQLError) -> StandbyReplay? {
     if !hasListedRoles {
-      let query: String = "SELECT rolname::text FROM pg_authid WHERE \(SourceSurvey.hasMD5Password)"
-      let names: [String] = try session.query(query, parameters: []).map { row throws(SQLError) in try row.get(0) }
-      if !names.isEmpty { starter.onEvent(EventNotice(.standbyRolesLockedOut, SourceSurvey.note(onMD5Roles: names))) }
+      for note in try LockedOutRoles.notes(session.texts) { starter.onEvent(EventNotice(.standbyRolesLockedOut, note)) }
       hasListedRoles = true
     }
     guard let row = try session.query(Self.replayQuery, parameters: []).first else { return nil }

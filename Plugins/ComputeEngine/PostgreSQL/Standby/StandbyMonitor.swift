@@ -52,6 +52,7 @@ final class StandbyMonitor: @unchecked Sendable {
       return false
     }
     publish(monitor.lock.withLock { _ in monitor.watch.step(in: monitor.world) }, of: server, starter)
+    monitor.lock.withLock { _ in monitor.world.followSettings() }
     return true
   }
   private static func publish(_ state: ExternalReplication, of server: PostgreSQLServer, _ starter: ServerStarter) {
