@@ -44,7 +44,8 @@ def names(space: Workspace) -> None:
         replace(source.login, database="template1").sql("ALTER DATABASE postgres RENAME TO shop")
         dba = replace(source.login, user="dba", password="dba", database="shop")
         standby.create(uri(dba).removesuffix("postgres") + "shop", *SINGLE)
-        dba.sql("""ALTER ROLE postgres RENAME TO owner; ALTER ROLE owner NOLOGIN CONNECTION LIMIT 0 VALID UNTIL '2020-01-01';
+        dba.sql("""ALTER ROLE postgres RENAME TO owner;
+            ALTER ROLE owner NOLOGIN CONNECTION LIMIT 0 VALID UNTIL '2020-01-01';
             CREATE ROLE postgres LOGIN; ALTER DATABASE template1 ALLOW_CONNECTIONS false""")
         # Only this machine lacks the library, so the source's own sessions do without it.
         dba.sql("ALTER ROLE dba SET session_preload_libraries = 'absent'; DELETE FROM accounts WHERE id > 100")
