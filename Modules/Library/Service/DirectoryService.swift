@@ -141,6 +141,7 @@ package struct DirectoryService: Sendable {
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
     let fileWriter = ClusterFileWriter(file, directory: directory, shared: shared)
     if file.isBegun == true { try await fileWriter.make() }
+    engine?.saveSuperuser(with: fileWriter)
     configuration.backup = await onThread { [backup = configuration.backup] in identity.protecting(backup, of: file) }
     // From now on, the control socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
