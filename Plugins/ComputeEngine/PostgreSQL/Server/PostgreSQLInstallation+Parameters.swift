@@ -38,6 +38,8 @@ extension PostgreSQLInstallation {
     }
     return parameters.isEmpty || accepts(parameters) ? parameters : parameters.filter { accepts([$0.key: $0.value]) }
   }
+  /// Returns whether this machine has a locale of the C library; blocks.
+  func has(locale: String) -> Bool { !accepted(among: ["lc_time": locale]).isEmpty }
   private func runs(with options: [String], remembersRefusal: Bool) -> Bool? {
     let arguments: [String] = options + ["-D", "/", "-c", "config_file=/dev/null"]
     let key = [directory, fullVersion] + arguments

@@ -63,7 +63,7 @@ struct CatalogNeeds {
       }
     }
     for locale in try query(Self.localeQuery).joined() where locales.used.insert(locale).inserted {
-      if installation.accepted(among: ["lc_time": locale]).isEmpty { locales.missing.insert(locale) }
+      if !installation.has(locale: locale) { locales.missing.insert(locale) }
     }
     for row in try query(Self.dictionaryQuery) {
       for name in Self.files(ofTemplate: row[1], options: row[2]) {

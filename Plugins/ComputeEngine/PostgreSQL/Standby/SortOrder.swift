@@ -22,10 +22,12 @@ struct SortOrder: Equatable, Sendable {
   /// The condition that a column or an index uses a row of `pg_collation`.
   static let isUsed: String =
     "oid IN (SELECT attcollation FROM pg_attribute UNION SELECT unnest(indcollation::oid[]) FROM pg_index)"
+  /// The SQLSTATE of a locale that cannot be loaded.
+  private static let invalidParameter: String = "22023"
 
   /// Sorts in a database's own locale, and in those of the collations that meet a condition; blocks.
   ///
-  /// It skips the locales of `known`, and those with which the server cannot sort.
+  /// It skips the locales of `known`, and those that the server's machine lacks.
   static func sample(_ condition: String, except known: [SortOrder] = [], _ query: TextQuery) throws(SQLError)
     -> [SortOrder]
   {
@@ -42,7 +44,7 @@ struct SortOrder: Equatable, Sendable {
       do throws(SQLError) {
         let digest: String = try query(digestQuery(collation: row[2])).joined().joined()
         orders.append(SortOrder(locale: row[0], encoding: row[1], digest: digest, version: row[3]))
-      } catch { guard error.isAnswer else { throw error } }
+      } catch { guard error.state == invalidParameter else { throw error } }
     }
     return orders
   }

@@ -166,7 +166,7 @@ package struct SourceSurvey {
   /// Sorts the sample in each of the source's locales and encodings.
   private mutating func compareOrders() throws(SQLError) {
     var databases: [String] = []
-    for (index, order) in orders.enumerated() where !needs.locales.missing.contains(order.locale) {
+    for (index, order) in orders.enumerated() where server.installation.has(locale: order.locale) {
       let database: String = order.encoding
       if !databases.contains(database) {
         let encoding: String = AdminClient.literal(order.encoding)
