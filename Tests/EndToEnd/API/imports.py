@@ -82,6 +82,11 @@ def postgresql(work: Workspace) -> None:
         contains(moved.output, "was moved with its last commit", "boss is a superuser")
         equal(holds(work), [])
         contains(import_cluster(service, source, "shop", *options).output, "was moved")
+        taken = "has already taken the source's place"
+        contains(import_cluster(service, source, "twin", *options, code=1).output, "would not be a move", taken)
+        copied = import_cluster(service, source, "twin", "--disable-superusers", *omitted)
+        contains(copied.output, "is a copy as of", taken)
+        service.delete("twin")
         contains(work.tool("up", "source", code=1), "was moved", "the cluster shop of the service")
         shutil.rmtree(source)
         (work.path / "source.key").unlink()

@@ -17,6 +17,7 @@ from pathlib import Path
 from botocore.exceptions import ClientError
 from machines import console
 from service_regions import CHECKSUM, load
+from support.branches import create_group
 from support.checks import equal, expect
 from support.ledger import ledgers, report
 from support.login import POSTGRESQL
@@ -37,7 +38,9 @@ def logical_group(fleet: Fleet) -> Description:
 
 
 def blue_green(fleet: Fleet) -> None:
-    login = fleet.create("orders", instances=2, StorageEncrypted=True, **logical_group(fleet))
+    group = create_group(fleet, POSTGRESQL, {"rds.logical_replication": "1", "shared_preload_libraries": "pg_cron"})
+    login = fleet.create("orders", instances=2, StorageEncrypted=True, **group)
+    launchers = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_cron scheduler'"
     checksum = load(login)
 
     def reach(status: str) -> Description:
@@ -61,12 +64,16 @@ def blue_green(fleet: Fleet) -> None:
         old = reach("SWITCHOVER_COMPLETED")["Source"].split(":")[-1]
         equal(login.sql(CHECKSUM, f"sslmode=verify-full sslrootcert={fleet.directory}/ca.crt"), checksum)
         login.sql("CREATE TABLE t (n int); DROP TABLE t")
+        login.sees(launchers, "1")
+        fleet.wait(old)
+        equal(fleet.login(old).sql(launchers), "0")
         fleet.login(old).denied("DELETE FROM ledger", "read-only")
         fleet.rds.delete_blue_green_deployment(**name)
         fleet.delete(old)
 
     with ledgers(login) as running:
         name, green = deploy()
+        equal((login.sql(launchers), fleet.login(green).sql(launchers)), ("1", "0"))
         writer = fleet.machines[fleet.instance(fleet.members("orders")[0])["AvailabilityZone"][-1]]
         writer.lose()
         report("the machine of both writers is lost", running)

@@ -181,6 +181,29 @@ def refusals():
     return "bad places and policies are refused with the reason"
 
 
+def lowered_minimum():
+    host = Host("lowered").up("--storage", "rados:borealis/lowered")
+
+    def set_minimum(value):
+        run("ceph", "osd", "pool", "set", "borealis", "min_size", value, env=os.environ | {"CEPH_ARGS": ""})
+
+    def is_reported():
+        said = subprocess.run([tool, "check", host.directory], capture_output=True, text=True).stdout
+        return "ceph osd pool set borealis min_size 2" in said
+
+    set_minimum("1")
+    try:
+        until("the check reports the pool", is_reported, interval=1)
+        host.down()
+        host.up()
+        check(is_reported(), "the check is silent after a restart")
+    finally:
+        set_minimum("2")
+    until("the finding has ended", lambda: not is_reported(), interval=1)
+    host.down()
+    return "an existing volume starts in a pool whose min_size is too low, and the check reports it"
+
+
 def kills():
     place, backups = "rados:borealis/kills", f"{work}/kills-backup"
     first = Host("kills-1").up("--storage", place, "--name", "shop", "--backup-to", backups)
@@ -371,7 +394,7 @@ def silence():
 
 
 try:
-    names = sys.argv[2:] or ["refusals", "stored", "stopped", "cut_off", "kills", "postgresql", "majority"]
+    names = sys.argv[2:] or ["refusals", "lowered_minimum", "stored", "stopped", "cut_off", "kills", "postgresql", "majority"]
     for name in names:
         begin = time.monotonic()
         result = globals()[name]()

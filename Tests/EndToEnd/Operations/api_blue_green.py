@@ -10,9 +10,10 @@ import time
 from collections.abc import Iterator
 
 import psycopg
+from support.branches import create_group
 from support.checks import equal, expect
 from support.credentials import without_account
-from support.login import DATABASE, PASSWORD, USER, Login
+from support.login import DATABASE, PASSWORD, POSTGRESQL, USER, Login
 from support.scenarios import run_scenarios
 from support.service import SMALL, Description, Service, refused
 from support.system import environment
@@ -22,6 +23,7 @@ from support.workload import UPGRADE_SOURCE, connect, installation, path_with_pa
 SHOP = {"DBClusterIdentifier": "shop"}
 OPTIONS = (*SMALL, "--memory", "8GiB")
 LEDGER = "CREATE TABLE ledger (n int PRIMARY KEY, serial bigserial UNIQUE)"
+LAUNCHERS = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pg_cron scheduler'"
 
 
 def logical_group(service: Service, version: str) -> str:
@@ -206,5 +208,22 @@ def crashes(binary: str) -> None:
         equal(service.wait("shop")["DbClusterResourceId"].startswith("shop-green"), True)
 
 
+def jobs(binary: str) -> None:
+    """Only production runs a scheduler, before and after the switchover."""
+    with Service(binary, *OPTIONS) as service:
+        values = {"rds.logical_replication": "1", "shared_preload_libraries": "pg_cron"}
+        shop = service.create("shop", **create_group(service, POSTGRESQL, values))
+        deployment = Deployment(service)
+        deployment.reaches("AVAILABLE")
+        equal((shop.sql(LAUNCHERS), service.login(deployment.green).sql(LAUNCHERS)), ("1", "0"))
+        deployment.switch_over()
+        deployment.reaches("SWITCHOVER_COMPLETED")
+        shop.sees(LAUNCHERS, "1")
+        service.wait("shop-old1")
+        equal(service.login("shop-old1").sql(LAUNCHERS), "0")
+        service.rds.reboot_db_instance(DBInstanceIdentifier="shop-1-old1")
+        service.login("shop-old1").sees(LAUNCHERS, "1")
+
+
 if __name__ == "__main__":
-    run_scenarios(upgrade, refusals, crashes, setup=without_account)
+    run_scenarios(upgrade, refusals, crashes, jobs, setup=without_account)

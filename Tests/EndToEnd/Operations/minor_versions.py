@@ -19,7 +19,7 @@ from support.ledger import ledgers
 from support.outside_postgresql import OutsidePostgreSQL
 from support.places import settle, sql, start
 from support.scenarios import run_scenarios
-from support.service import SHOP, take_snapshot
+from support.service import SHOP, refused, take_snapshot
 from support.system import environment, free_port, run
 from support.waiting import wait_until
 from support.workload import SINGLE, installation, versions
@@ -54,9 +54,9 @@ def updated(place: Place) -> Place:
 
 
 def volume(binary: str) -> None:
-    """The older version is refused by a start, a clone, an export and a patch, also if the volume has no record."""
+    """The older version is refused by a start, a clone, an export and a restart, also if the volume has no record."""
     with Fleet(binary, "postgresql") as fleet:
-        shop = start(outdated(fleet.place("shop")), "--engine", "postgresql", "--readers", "0", *SINGLE)
+        shop = start(outdated(fleet.place("shop")), "--engine", "postgresql", "--readers", "1", *SINGLE)
         shop.ask("snapshot", "old")
         updated(shop).ask("patch")
         sql(shop, *TABLE, INSERT)
@@ -64,6 +64,10 @@ def volume(binary: str) -> None:
         package(shop).unlink()
         contains(shop.ask("check", fails=True), REFUSAL)
         contains(shop.ask("patch", fails=True), REFUSAL, "No instance was restarted")
+        (writer,) = (one["identifier"] for one in shop.status()["instances"] if one["role"] == "writer")
+        for command in (("reboot", writer), ("failover",), ("backtrack", "--to", "snapshot:new", "--yes")):
+            contains(shop.ask(*command, fails=True), "the writer keeps running", REFUSAL)
+        equal(sql(shop, TOTAL), "20")
         contains(shop.ask("at", "snapshot:new", "SELECT 1", fails=True), REFUSAL)
         contains(shop.ask("export", f"{fleet.work}/export", fails=True), REFUSAL)
         contains(shop.ask("at", "snapshot:old", "SELECT 4711"), "4711")
@@ -110,6 +114,7 @@ def hosts(binary: str) -> None:
         first = fleet.whole()
         contains(updated(first).ask("patch", fails=True), "no second zone", "No instance was restarted")
         contains(first.ask("check", fails=True), "no second zone")
+        contains(first.ask("reboot", f"orders-{first.name}-1", fails=True), "no second zone")
         first.ask("chaos", "kill-writer")
         fleet.until("the writer has moved", lambda: fleet.writer() is not first)
         second = fleet.writer()
@@ -168,6 +173,13 @@ def await_outdated(fleet: machines.Fleet, *older: machines.Machine) -> None:
     wait_until("the check explains the state", lambda: named() == {one.name for one in older}, 1)
 
 
+def expect_no_patch(fleet: machines.Fleet, patch: dict[str, object], reason: str) -> None:
+    fleet.wait("shop")
+    fleet.rds.modify_db_cluster(**patch)
+    wait_until("the patch is refused", lambda: any("not carried" in one and reason in one for one in fleet.events()), 1)
+    equal(fleet.wait("shop")["EngineVersion"], OLD)
+
+
 def service(binary: str) -> None:
     """The only instance of a cluster, and that of its restore, move to the machines whose version may write."""
     fleet = machines.Fleet(binary)
@@ -186,14 +198,17 @@ def service(binary: str) -> None:
         version = run(f"{newer()}/postgres", "--version").split()[2]
         patch = SHOP | {"EngineVersion": version, "ApplyImmediately": True}
         with ledgers(login, interval=0.5) as (ledger,):
-            update(first)
-            await_outdated(fleet, *others)
-            fleet.rds.modify_db_cluster(**patch)
-            refusal = wait_until("the patch ends", lambda: [one for one in fleet.events() if "not carried" in one], 1)
-            contains(refusal[0], "no second zone", "No instance was restarted")
-            equal(fleet.wait("shop")["EngineVersion"], OLD)
-
             began = login.sql("SELECT pg_postmaster_start_time()")
+            # The request arrives before the leader has noticed the update.
+            update(first)
+            expect_no_patch(fleet, patch, "no second zone")
+            await_outdated(fleet, *others)
+            instance, state = {"DBInstanceIdentifier": "shop-1"}, "InvalidDBInstanceState"
+            contains(refused(state, fleet.rds.reboot_db_instance, **instance), "no second zone")
+            resized = instance | {"DBInstanceClass": "db.t4g.large", "ApplyImmediately": True}
+            contains(refused(state, fleet.rds.modify_db_instance, **resized), "no second zone")
+            equal(login.sql("SELECT pg_postmaster_start_time()"), began)
+
             (server,) = (pid for pid, words in first.processes().items() if words[0].endswith("/postgres"))
             os.kill(server, signal.SIGKILL)
             login.sees(f"SELECT pg_postmaster_start_time() > '{began}'", "t")
@@ -202,12 +217,13 @@ def service(binary: str) -> None:
             ledger.advance()
             wait_until("the former host has ended", lambda: first.name not in fleet.hosts(), 1)
             second, last = others if fleet.hosts() == [others[0].name] else reversed(others)
+            expect_no_patch(fleet, patch, f"has only version {OLD}")
 
             update(second)
             await_outdated(fleet, last)
             fleet.wait("shop")
             fleet.rds.modify_db_cluster(**patch)
-            fleet.wait("shop")
+            equal(fleet.wait("shop")["EngineVersion"], version)
             equal(login.sql("SHOW server_version").split()[0], version)
             login.sql(";".join([*TABLE, INSERT]))
             second.lose()
