@@ -32,7 +32,7 @@ extension PostgreSQLEngine {
           let server: PostgreSQLServer? = servers.last(where: \.isRunning)
           verdict =
             try isForced
-            ? .proved(replayedPosition(of: server, files)) : server.flatMap(StandbyMonitor.judgePromotion) ?? verdict
+            ? judgeForcedPromotion(of: server, files) : server.flatMap(StandbyMonitor.judgePromotion) ?? verdict
           if case .proved = verdict, !exchange(&isApproved, with: true) {
             try approve()
             continue
@@ -69,16 +69,16 @@ extension PostgreSQLEngine {
       throw error
     }
   }
-  /// Returns the position of replay, or that of the last restartpoint if no server answers.
-  private func replayedPosition(of server: PostgreSQLServer?, _ files: VolumeFileSystem) throws -> UInt64 {
-    let query: String = "SELECT (pg_last_wal_replay_lsn() - '0/0')::bigint"
-    if let server, let session = try? PQSession(server.ownTarget(for: .health)),
-      let position = try? session.query(query, parameters: []).first?.get(0, as: Int.self)
-    {
-      return UInt64(clamping: position)
+  private func judgeForcedPromotion(of server: PostgreSQLServer?, _ files: VolumeFileSystem) throws
+    -> PromotionProof.Verdict
+  {
+    let session: PQSession? = server.flatMap { try? PQSession($0.ownTarget(for: .health)) }
+    let replayed: String? = try? session?.texts("SELECT pg_last_wal_replay_lsn()::text").first?.first
+    return try PromotionProof.forced(replayed: replayed.flatMap(WALPosition.parse)) {
+      let control: [UInt8] = try files.head(of: "/\(ServedDatabase.folder)/\(ControlFile.path)", count: 40)
+      // The position of the last checkpoint follows the identifier, two versions, the state and a time.
+      return control.dropFirst(32).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
-    let control: [UInt8] = try files.head(of: "/\(ServedDatabase.folder)/\(ControlFile.path)", count: 40)
-    return control.count < 40 ? 0 : control.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 32, as: UInt64.self) }
   }
   private func checkVersion(toPromote files: VolumeFileSystem) throws {
     guard let required = try VersionRecord.required(on: files),

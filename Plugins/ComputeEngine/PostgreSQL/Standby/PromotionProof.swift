@@ -1,7 +1,7 @@
 /// The evidence that a standby has every commit of its source, and that the source makes no further ones.
 struct PromotionProof {
   enum Verdict: Equatable {
-    /// The last record is the source's final shutdown checkpoint, which has this position.
+    /// The last record is the source's final shutdown checkpoint, which has this position, or the user needs no proof.
     case proved(UInt64)
     case wait(for: String)
     case refuse(String)
@@ -36,6 +36,11 @@ struct PromotionProof {
   var isShortOfSpace: Bool = false
   var checkpoint: Checkpoint?
 
+  /// Returns the verdict on a forced promotion, which needs neither the source nor an answer of the standby's server.
+  static func forced(replayed: UInt64?, restartpoint: () throws -> UInt64) rethrows -> Verdict {
+    .proved(try replayed ?? restartpoint())
+  }
+
   var verdict: Verdict {
     if let server = running.first { return .refuse("the source is still running at \(server); shut it down first") }
     if let failure { return .refuse("the standby has stopped following the source (\(failure))") }
@@ -53,7 +58,12 @@ struct PromotionProof {
     if let checkpoint, checkpoint.position == checkpoint.redo, checkpoint.end == replay.replayed,
       replay.received <= replay.replayed
     {
-      if memory.needed <= checkpoint.end, memory.timeline <= checkpoint.timeline { return verdict(on: checkpoint) }
+      guard memory.timeline <= checkpoint.timeline else {
+        return .refuse(
+          "the standby has seen a primary on timeline \(memory.timeline), whose commits it lacks; start that server, "
+            + "wait until the standby follows it, and shut it down cleanly")
+      }
+      if memory.needed <= checkpoint.end { return verdict(on: checkpoint) }
       gap = "the standby has seen \(memory.witness) run beyond the last shutdown that it has received"
     } else {
       gap = "the last record is not the source's shutdown checkpoint"

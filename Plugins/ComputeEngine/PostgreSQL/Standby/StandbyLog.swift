@@ -10,14 +10,15 @@ struct StandbyLog: Sendable {
   var finalError: String?
   /// Whether replay has paused, because the source has raised a parameter such as `max_connections`.
   var needsRestart: Bool = false
-  /// Whether replay has ended the server with an error.
+  /// Whether the process that replays has failed, which ends the server.
   var hasFailedReplay: Bool = false
 
-  /// Returns the process and the severity, and the message, of a line that replication or replay has logged.
+  /// Returns the process and the severity, and the message, of a line about replication or replay.
   private static func parse(_ line: String) -> (head: Substring, message: String)? {
     // "2026-12-19 17:00:00.123 UTC [4711] walreceiver FATAL:  …"; clients cannot forge the type of the process.
     guard !line.hasPrefix("\t"), let start = line.firstRange(of: "] ")?.upperBound,
-      line[start...].hasPrefix("walreceiver ") || line[start...].hasPrefix("startup "),
+      line[start...].hasPrefix("walreceiver ") || line[start...].hasPrefix("startup ")
+        || line[start...].hasPrefix("postmaster LOG:  startup process ("),
       let gap = line[start...].firstRange(of: ":  ")
     else { return nil }
     return (line[start..<gap.lowerBound], String(line[gap.upperBound...]))
@@ -25,11 +26,11 @@ struct StandbyLog: Sendable {
 
   mutating func note(_ line: String) {
     guard let (head, message) = Self.parse(line) else { return }
+    if message.hasPrefix("startup process (") { hasFailedReplay = true }
     if message.hasPrefix("started streaming WAL") { finalError = nil }
     // The monitor itself ends connections and refuses new ones.
     let isOwn: Bool = message.contains("administrator command") || message.contains(PostgreSQLServer.admissionFile)
     if head.hasSuffix("FATAL"), !isOwn { lastError = message }
-    if head == "startup FATAL" || head == "startup PANIC" { hasFailedReplay = true }
     if Self.finalMessages.contains(where: { message.contains($0) }) { finalError = message }
     if message.contains("insufficient parameter settings") { needsRestart = true }
   }

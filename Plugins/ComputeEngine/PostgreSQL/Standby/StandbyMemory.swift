@@ -14,7 +14,7 @@ struct StandbyMemory: Equatable {
   var needed: UInt64 = 0
   /// The highest timeline on which a primary was seen.
   var timeline: UInt64 = 0
-  /// The host whose answer has last raised one of these.
+  /// The host whose answer has last raised `needed`.
   var witness: String = ""
   var divergence: Divergence?
 }

@@ -159,7 +159,7 @@ struct StandbyWatch {
         }
         // The shutdown that ends this run follows every position of the run, so the first one stands for them all.
         if isNew { raise(to: found.position + 1, by: host) }
-        if timeline > memory.timeline { (memory.timeline, memory.witness) = (timeline, "\(host)") }
+        memory.timeline = max(memory.timeline, timeline)
         // Until the histories are known to be the same, the position says nothing about the standby's WAL.
         if run?.comparison == nil, isNew || upstream == nil { try outdateReceivedWAL(by: host, in: world) }
       case .refusing:
