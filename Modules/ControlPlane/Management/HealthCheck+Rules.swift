@@ -67,8 +67,12 @@ extension HealthCheck {
       seen.status.externalReplication.filter { $0.state == .failed }.map { ($0.name, $0.failureMessage) }
     },
     Rule("external-replication-unknown", .unknown) { _, seen in
-      seen.status.externalReplication.filter { $0.state == .unknown }.map {
-        ($0.name, "the state of \($0.title) is unknown, because the writer has not answered the query")
+      seen.status.externalReplication.compactMap { one -> Problem? in
+        if one.state == .unknown {
+          return (one.name, "the state of \(one.title) is unknown, because the writer has not answered the query")
+        }
+        guard seen.status.standbyOf != nil, one.state == .retrying, one.lagMilliseconds == nil else { return nil }
+        return (one.name, "the lag of the standby cluster is unknown, because \(one.problem ?? "it is retrying")")
       }
     },
     Rule("standby-behind", .warning) { check, seen in

@@ -51,6 +51,9 @@ struct PromoteCommand: ParsableCommand {
       force
         ? "The cluster accepts writes. It may lack any commit that the source has made after \(position)."
         : "The cluster accepts writes. It has every commit up to the source's shutdown checkpoint at \(position).")
+    if !force {
+      print("If the source may have run while it was unreachable, compare that position with its pg_controldata.")
+    }
     print("Keep the source down, and point the application at this cluster.")
     if let differences = results["differences"]?.split(separator: "\n"), !differences.isEmpty {
       print(printable("It differs from the source:" + differences.map { "\n  - " + $0 }.joined()))
