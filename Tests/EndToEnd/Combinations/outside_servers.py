@@ -107,22 +107,21 @@ class PostgreSQLMove(PostgreSQLServer):
     def __init__(self, d: Deployment) -> None:
         super().__init__(d)
         name, login, master = "borealis_cutover", self.server.login, d.master()
-        marker = f"CREATE SCHEMA {name} CREATE TABLE marker (id int PRIMARY KEY, token text)"
-        schema = (marker, "CREATE TABLE items (id serial PRIMARY KEY)")
-        self.sql(*schema, f"CREATE PUBLICATION {name} FOR ALL TABLES")
-        query(master, "CREATE DATABASE moved TEMPLATE template0")
-        source = "{} host={} port={}".format(self.server.connection, *reachable(login.port))
-        self.on_target(*schema, f"CREATE SUBSCRIPTION {name} CONNECTION '{source}' PUBLICATION {name}")
-        copying = "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"
-        d.eventually(lambda: require(not self.on_target(f"SELECT 1 WHERE EXISTS ({copying})"), "tables are copied", ""))
+        self.sql("CREATE TABLE items (id serial PRIMARY KEY)")
         host, port = master.address.rsplit(":", 1)
         passwords = self.server.path / "pgpass"
         passwords.touch(0o600)
         escaped = master.password.replace("\\", "\\\\").replace(":", "\\:")
-        passwords.write_text(f"*:*:moved:*:{escaped}\n*:*:postgres:*:{login.password}\n")
-        self.prefix = ("env", f"PGPASSFILE={passwords}")
+        passwords.write_text(f"*:{login.port}:*:*:{login.password}\n*:*:*:*:{escaped}\n")
+        self.prefix = ("env", f"--chdir={self.server.path}", f"PGPASSFILE={passwords}")
         self.arguments = ["--source", f"host={login.host} port={login.port} user={login.user} dbname=postgres"]
         self.arguments += ["--target", f"host={host} port={port} user={master.user} dbname=moved"]
+        d.tool("cutover", "prepare", *self.arguments, prefix=self.prefix)
+        source = "{} host={} port={}".format(self.server.connection, *reachable(login.port))
+        options = " WITH (streaming = off)" if int(self.on_target("SHOW server_version_num")[0][0]) >= 160000 else ""
+        self.on_target(f"CREATE SUBSCRIPTION {name} CONNECTION '{source}' PUBLICATION {name}{options}")
+        copying = "SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r'"
+        d.eventually(lambda: require(not self.on_target(f"SELECT 1 WHERE EXISTS ({copying})"), "tables are copied", ""))
 
     def on_target(self, *statements: str) -> list[list[str]]:
         return query(self.d.master(), *statements, database="moved")

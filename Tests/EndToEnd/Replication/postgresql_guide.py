@@ -18,9 +18,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from postgresql_move import (
-    PREPARATION,
+    CHECK,
+    COMPARE,
+    COPY,
+    PREPARE,
     REMOVAL,
-    REPLICATION,
+    REOPENED,
+    REORDERED,
+    SUBSCRIBE,
     SWITCH,
     Application,
     Guide,
@@ -28,6 +33,7 @@ from postgresql_move import (
     connect,
     contents,
     plain_source,
+    set_password,
 )
 from support.checks import contains, equal, expect
 from support.exported import Exported
@@ -40,9 +46,27 @@ from support.waiting import wait_until
 
 PROGRAMS: str = os.path.dirname(shutil.which("initdb") or "")
 SOURCE_PROGRAMS: str = os.environ.get("BOREALIS_SOURCE_PROGRAMS", "")
-COMPARE: str = "4. Compare"
-REOPENED: str = "The source is open again"
 PUBLISH_ALL: str = "ALTER PUBLICATION borealis_cutover SET (publish = 'insert, update, delete, truncate')"
+
+AWKWARD: str = """
+    CREATE ROLE rdstation_sync; COMMENT ON ROLE rdstation_sync IS 'Is no SUPERUSER';
+    CREATE ROLE analyst LOGIN IN ROLE rdstation_sync; ALTER ROLE analyst SET search_path = rds_metrics, "A, b", public;
+    CREATE ROLE "borealis fan's ""own"" 100%s; \\" ROLE analyst;
+    CREATE SCHEMA rds_metrics; GRANT USAGE ON SCHEMA rds_metrics TO analyst;
+    ALTER DEFAULT PRIVILEGES IN SCHEMA rds_metrics GRANT SELECT ON TABLES TO rdstation_sync;
+    CREATE SCHEMA "ACL - SCHEMA ""x"" ";
+    CREATE TABLE "ACL - SCHEMA ""x"" "."new\nline" (id serial PRIMARY KEY, note text);
+    INSERT INTO "ACL - SCHEMA ""x"" "."new\nline" (note) VALUES ('kept');
+    CREATE TABLE given (id int PRIMARY KEY); ALTER TABLE given OWNER TO "borealis fan's ""own"" 100%s; \\";
+    CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';
+    CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit(); COMMENT ON EVENT TRIGGER audit IS 'Log'"""
+LATE_CHANGES: tuple[tuple[str, str, str, str], ...] = (
+    ("source", "GRANT SELECT ON orders TO PUBLIC", "REVOKE ALL ON orders FROM PUBLIC", "the relation public.orders"),
+    ("source", "CREATE TYPE mood AS ENUM ()", "DROP TYPE mood", "the type public.mood"),
+    ("source", "ALTER ROLE app SET array_nulls = off", "ALTER ROLE app RESET ALL", "array_nulls of the role app"),
+    ("target", "ALTER ROLE app CREATEDB", "ALTER ROLE app NOCREATEDB", "CREATEDB of the role app"),
+    ("target", "ALTER DATABASE shop SET xmloption = document", "ALTER DATABASE shop RESET xmloption", "xmloption"),
+)
 
 
 @dataclass
@@ -100,14 +124,16 @@ def prepared(binary: str) -> Iterator[Move]:
         endpoint = guide.finish(guide.start(creation)).split()[-1]
         target = replace(service.login("shop"), host=endpoint, database="shop")
         guide.name(source, target)
-        guide.copy_roles(target)
         yield Move(service, guide, source, superuser, target)
 
 
 def dump(move: Move) -> None:
     """The database moves in with a dump, and out with an export."""
     move.is_open()
-    move.guide.run("Moving with a dump", "Loading a dump")
+    contains(move.guide.run(COPY), "set those of app")
+    set_password(move.target)
+    equal(as_app(move.target).sql("SELECT to_char('03.04.2027'::date, 'Mon')"), "Apr")
+    contains(move.guide.run(COPY, code=1), "the target's database already has")
     equal(contents(connect(move.target)), contents(connect(move.source)))
     as_app(move.target).sql("INSERT INTO orders (account) VALUES (1); REFRESH MATERIALIZED VIEW totals")
     left, plain = contents(connect(move.target)), replace(move.target, host="127.0.0.1", port=free_port())
@@ -122,11 +148,10 @@ def replication(move: Move) -> None:
     """The application moves in and out again under load."""
     guide = move.guide
     with Application(move.source) as application, OutsidePostgreSQL(programs=PROGRAMS) as outside:
-        said = guide.run(*REPLICATION, COMPARE)
+        guide.replicate(move.target)
+        said = guide.run(COMPARE)
         contains(said, "materialized view public.totals", "a move of its own: postgres", "has the same rows")
-        # A dump changes the order of this table's columns, and a later server may have a later extension.
-        differing = set(re.findall(r"note: (.*), and DDL is not", said)) - {"the extension citext differs"}
-        equal(differing, {"the relation public.private_notes differs"})
+        contains(said, f"accepted: {REORDERED} differs")
         print(guide.run(SWITCH).splitlines()[-1])
         as_app(move.source).denied("SELECT 1", "too many connections")
         move.superuser.denied("DELETE FROM orders", "read-only transaction")
@@ -138,8 +163,9 @@ def replication(move: Move) -> None:
         back = replace(outside.login, database="shop")
         guide.name(move.target, back)
         guide.run("With a dump or replication")
-        guide.copy_roles(back)
-        guide.run(*REPLICATION, SWITCH)
+        guide.accepted = []
+        guide.replicate(back)
+        guide.run(SWITCH)
         arrived = contents(application.move(back)[1])
         guide.run(REMOVAL, "If a switch fails")
         equal(arrived, contents(connect(move.target)))
@@ -150,14 +176,14 @@ def refuse_source(move: Move) -> None:
         CREATE TABLE keyless (n int); CREATE UNLOGGED TABLE cache (n int PRIMARY KEY); SELECT lo_create(77);
         CREATE TABLE late (n int PRIMARY KEY DEFERRABLE)""")
     reasons = ("public.keyless has no replica identity", "public.cache is unlogged", "large objects")
-    move.refused(*reasons, "its key is deferrable", step=PREPARATION[0])
+    move.refused(*reasons, "its key is deferrable", step=CHECK)
     move.source.sql("DROP TABLE keyless, late, cache; SELECT lo_unlink(77)")
     move.superuser.sql("ALTER ROLE master NOBYPASSRLS; CREATE TABLE foreign_rows (n int PRIMARY KEY)")
     reasons = ("hides rows of the table public.private_notes", "cannot read and update public.foreign_rows")
-    move.refused(*reasons, step=PREPARATION[0])
+    move.refused(*reasons, step=CHECK)
     move.superuser.sql("ALTER ROLE master BYPASSRLS; DROP TABLE foreign_rows")
     with connect(move.superuser):
-        move.refused("cannot end the sessions of postgres", step=PREPARATION[0])
+        move.refused("cannot end the sessions of postgres", step=CHECK)
     for arguments, reason in (
         ('"$SOURCE password=typed-secret"', "put it into ~/.pgpass"),
         ('"postgresql://master:typed-secret@[/shop"', "is invalid"),
@@ -181,6 +207,7 @@ def refuse_differences(move: Move) -> None:
     move.refused("the target lacks the table public.missed", "only the source has the valid index public.late")
     target.sql("CREATE TABLE missed (n bigint PRIMARY KEY)")
     move.refused("public.missed has other columns", "public.missed is missing from the publication")
+    target.sql("CREATE INDEX late ON orders (at)")
     target.sql("ALTER TABLE missed ALTER n TYPE int")
     source.sql("ALTER PUBLICATION borealis_cutover ADD TABLE ONLY public.missed")
     move.refused("the subscription lacks the table public.missed")
@@ -206,6 +233,11 @@ def refuse_late_changes(move: Move) -> None:
     with move.before_closing() as switch:
         source.sql(f"ALTER PUBLICATION borealis_cutover SET (publish = 'insert'); {PUBLISH_ALL}")
     contains(guide.finish(switch, 1), "has changed the source during the comparison", REOPENED)
+    for login, change, reversal, name in LATE_CHANGES:
+        with move.before_closing() as switch:
+            getattr(move, login).sql(change)
+        contains(guide.finish(switch, 1), f"{name} has changed on the {login}", REOPENED)
+        getattr(move, login).sql(reversal)
     # Only superusers can connect during the pause. The sessions of rdsadmin are tolerated, unless they write.
     writers = {"postgres": "cannot end the sessions of postgres", "rdsadmin": "writing to the table public.missed"}
     for number, (user, reason) in enumerate(writers.items(), 3):
@@ -226,6 +258,14 @@ def interrupt(move: Move) -> None:
         replace(move.superuser, database="postgres").sql(f"SELECT pg_terminate_backend(pid, 60000) FROM {sessions}")
     contains(guide.finish(switch, 1), "on the source", REOPENED)
     move.is_open()
+    # Both statements that hold these switches are still blocked when the command ends.
+    for hold, number in ((move.before_closing, signal.SIGINT), (move.during_pause, signal.SIGTERM)):
+        with hold() as switch:
+            switch.send_signal(number)
+            contains(guide.finish(switch, 1), "the command was interrupted", REOPENED)
+        for login in (replace(move.superuser, database="postgres"), move.target):
+            login.sees(f"SELECT count(*) FROM {sessions}", "0")
+        move.is_open()
     with move.during_pause() as switch:
         switch.kill()
     contains(guide.finish(switch, -signal.SIGKILL), "ALTER DATABASE shop CONNECTION LIMIT -1")
@@ -241,7 +281,7 @@ def refusals(move: Move) -> None:
     """No planted fault is missed, each leaves the source usable, and the move succeeds in the end."""
     refuse_source(move)
     with Application(move.source) as application:
-        move.guide.run(*REPLICATION)
+        move.guide.replicate(move.target)
         refuse_differences(move)
         refuse_late_changes(move)
         interrupt(move)
@@ -249,5 +289,30 @@ def refusals(move: Move) -> None:
         equal(contents(application.move(move.target)[1]), contents(connect(move.superuser)))
 
 
+def awkward_names(move: Move) -> None:
+    """The database `postgres` moves into the cluster's own, with names and objects that a text filter gets wrong."""
+    guide, source, target = move.guide, *(replace(one, database="postgres") for one in (move.superuser, move.target))
+    guide.name(source, target)
+    guide.accepted = []
+    source.sql(AWKWARD)
+    # A cluster keeps the settings of `postgres` for itself, so the source's value is set in its parameter group.
+    value = {"ParameterName": "datestyle", "ParameterValue": "German, DMY", "ApplyMethod": "immediate"}
+    move.service.rds.modify_db_cluster_parameter_group(DBClusterParameterGroupName="logical", Parameters=[value])
+    target.sees("SHOW DateStyle", "German, DMY")
+    contains(guide.run(PREPARE, code=1), "only a superuser can create the event trigger audit")
+    equal(source.sql("SELECT count(*) FROM pg_publication"), "0")
+    equal(target.sql("SELECT to_regrole('analyst')"), "")
+    guide.accepted = ["the event trigger audit"]
+    guide.run(PREPARE, SUBSCRIBE, SWITCH, REMOVAL)
+    equal(replace(source, database="template1").sql("SELECT count(*) FROM pg_replication_slots"), "0")
+    equal(target.sql('SELECT note FROM "ACL - SCHEMA ""x"" "."new\nline"'), "kept")
+    equal(target.sql("SELECT shobj_description('rdstation_sync'::regrole, 'pg_authid')"), "Is no SUPERUSER")
+    target.sql("ALTER ROLE analyst PASSWORD 'analyst-password'")
+    analyst = replace(target, user="analyst", password="analyst-password")
+    equal(analyst.sql("SHOW search_path"), 'rds_metrics, "A, b", public')
+    target.sql("SET ROLE postgres; CREATE TABLE rds_metrics.later (n int)")
+    equal(analyst.sql("SELECT count(*) FROM later"), "0")
+
+
 if __name__ == "__main__":
-    run_scenarios(dump, replication, refusals, setup=prepared)
+    run_scenarios(dump, replication, refusals, awkward_names, setup=prepared)

@@ -24,9 +24,11 @@ PAGE: Path = ROOT / "Documentation/Guides/PostgreSQLMigration.md"
 # The guide must quote this password for the subscription.
 SOURCE_PASSWORD: str = "the source's \\password"
 APP_PASSWORD: str = "app-password"
-PREPARATION: tuple[str, ...] = ("1. Check the source", "2. Publish the tables, and copy the schema", "Loading a dump")
-REPLICATION: tuple[str, ...] = (*PREPARATION, "3. Subscribe")
-SWITCH, REMOVAL = "5. Switch", "6. Remove the replication"
+CHECK, PREPARE, SUBSCRIBE = "1. Check the source", "2. Copy the schema, and publish the tables", "3. Subscribe"
+COPY, COMPARE, SWITCH, REMOVAL = "Moving with a dump", "4. Compare", "5. Switch", "6. Remove the replication"
+REOPENED: str = "The source is open again"
+# A dump changes the order of this table's columns.
+REORDERED: str = "the column order of the relation public.private_notes"
 SCHEMA: str = r"""
     CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL, pad text);
     CREATE TABLE orders (id bigserial PRIMARY KEY, account int REFERENCES accounts, at timestamptz DEFAULT now());
@@ -69,10 +71,21 @@ def as_app(login: Login) -> Login:
     return replace(login, user="app", password=APP_PASSWORD, database="shop")
 
 
+def set_password(target: Login) -> None:
+    target.sql(f"ALTER ROLE app PASSWORD '{APP_PASSWORD}'")
+
+
 @contextlib.contextmanager
-def plain_source(mebibytes: int, programs: str = "") -> Iterator[tuple[Login, Login]]:
+def plain_source(mebibytes: int, programs: str = "", host: str = "127.0.0.1") -> Iterator[tuple[Login, Login]]:
     """Yields the master user and the superuser of a plain server with the database `shop` and the roles of RDS."""
     with OutsidePostgreSQL(programs=programs) as server:
+        if host != server.login.host:
+            server.sql(f"ALTER SYSTEM SET listen_addresses = '{server.login.host}, {host}'")
+            with (server.path / "data/pg_hba.conf").open("a") as rules:
+                rules.write("host all all samenet scram-sha-256\n")
+            server.stop("fast")
+            server.start()
+            server.login = replace(server.login, host=host)
         password = SOURCE_PASSWORD.replace("'", "''")
         server.sql(f"""
             CREATE ROLE rdsadmin SUPERUSER LOGIN PASSWORD '{server.login.password}';
@@ -83,8 +96,8 @@ def plain_source(mebibytes: int, programs: str = "") -> Iterator[tuple[Login, Lo
         server.sql("CREATE DATABASE shop OWNER master TEMPLATE template0 LOCALE 'en_US.UTF-8'")
         master = replace(server.login, user="master", password=SOURCE_PASSWORD, database="shop")
         master.sql("CREATE EXTENSION citext; GRANT CREATE ON SCHEMA public TO app")
-        # Values must compare equal although the two servers print them differently by default.
-        server.sql("ALTER ROLE master SET TimeZone = 'Asia/Tokyo'; ALTER ROLE master SET DateStyle = German")
+        server.sql("ALTER SYSTEM SET DateStyle = 'German, DMY'")
+        server.sql("SELECT pg_reload_conf(); ALTER DATABASE shop SET TimeZone = 'Asia/Tokyo'")
         as_app(master).sql(SCHEMA)
         for first in range(0, mebibytes * 1024, 65536):
             numbers = f"generate_series({first + 1}, {min(first + 65536, mebibytes * 1024)})"
@@ -93,10 +106,14 @@ def plain_source(mebibytes: int, programs: str = "") -> Iterator[tuple[Login, Lo
 
 
 class Guide:
-    """Runs the commands under the guide's headings in a shell. Only the addresses and the passwords are the test's."""
+    """Runs the commands under the guide's headings in a shell. Only the addresses and the passwords are the test's.
+
+    `accepted` has the names that each `borealis cutover` accepts.
+    """
 
     def __init__(self, binary: str, work: Path, environment: dict[str, str] | None = None) -> None:
         self.work, self.variables, self.password = work, "", ""
+        self.accepted: list[str] = [REORDERED]
         self.environment: dict[str, str] = dict(environment or {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8"})
         self.environment |= {"PATH": f"{Path(binary).parent}:{self.environment['PATH']}", "HOME": str(work)}
         self.environment["PGPASSFILE"] = str(work / "pgpass")
@@ -104,7 +121,7 @@ class Guide:
     def name(self, source: Login, target: Login) -> None:
         """Takes the place of the section "Naming the two databases"."""
         self.source, self.target, self.password = connection(source), connection(target), source.password
-        values = {"SOURCE": self.source, "TARGET": self.target, "TARGET_USER": target.user}
+        values = {"SOURCE": self.source, "TARGET": self.target}
         shown = re.findall(r"(?m)^(\w+)=", self.commands("Naming the two databases"))
         self.variables = "".join(f"{name}={shlex.quote(values[name])}\n" for name in shown)
         lines = [f"{one.host}:{one.port}:*:{one.user}:{one.password}\n" for one in (source, target)]
@@ -119,6 +136,8 @@ class Guide:
         return "".join(blocks)
 
     def start(self, commands: str) -> subprocess.Popen[str]:
+        options = "".join(f" --accept {shlex.quote(name)}" for name in self.accepted)
+        commands = re.sub(r"borealis cutover \w+", lambda found: found[0] + options, commands)
         with tempfile.TemporaryFile("w+") as typed:
             print(self.password, file=typed, flush=True)
             typed.seek(0)
@@ -144,9 +163,11 @@ class Guide:
     def run(self, *headings: str, code: int = 0) -> str:
         return "".join(self.finish(self.start(self.commands(heading)), code) for heading in headings)
 
-    def copy_roles(self, target: Login) -> None:
-        self.run("Copying the roles")
-        replace(target, database="postgres").sql(f"ALTER ROLE app PASSWORD '{APP_PASSWORD}'")
+    def replicate(self, target: Login) -> str:
+        """Runs the steps up to the first complete copy."""
+        said = self.run(CHECK, PREPARE, SUBSCRIBE)
+        set_password(target)
+        return said
 
 
 class Application:

@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import psycopg
-from postgresql_move import REMOVAL, REPLICATION, SWITCH, Application, Guide, connect, contents, plain_source
+from postgresql_move import REMOVAL, SWITCH, Application, Guide, connect, contents, plain_source
 from support.checks import contains, equal, expect
 from support.directory import Workspace
 from support.exported import Exported
@@ -50,8 +50,7 @@ def start_cluster(space: Workspace) -> Login:
 def into_one_machine(space: Workspace, application: Application, source: Login, superuser: Login) -> Login:
     guide, target = Guide(space.binary, space.path), start_cluster(space)
     guide.name(source, target)
-    guide.copy_roles(target)
-    guide.run(*REPLICATION)
+    guide.replicate(target)
     say(f"the subscription has copied the tables; the longest wait was {application.ledger.measure_pause()} s")
     said = guide.run(SWITCH)
     pause, arrived = application.move(target)

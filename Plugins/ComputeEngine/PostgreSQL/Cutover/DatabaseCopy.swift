@@ -50,8 +50,9 @@ struct DatabaseCopy {
       if !exists { _ = try? server.run("DROP DATABASE \(name.asSQLIdentifier) WITH (FORCE)") }
       throw error
     }
+    try roles.configure(name, on: target.client)
+    // Only a new session has the settings of the database.
     let copy: CutoverServer = try CutoverServer(target)
-    try roles.configure(copy)
     if hasRows { try copy.client.run("SET client_min_messages = error; ANALYZE") }
     return copy
   }
@@ -99,9 +100,25 @@ struct DatabaseCopy {
       let (name, reason): (String, String) = (try row.get(2), try row.get(3))
       if !name.isEmpty { refused.append((name, "\(reason) \(name)")) }
     }
-    let problems: [String] = accepted.refusal(of: refused, remedy: "remove these from the source, or leave each out")
+    let problems: [String] =
+      try (isSuperuser ? [] : delegatedGrants())
+      + accepted.refusal(of: refused, remedy: "remove these from the source, or leave each out")
     guard problems.isEmpty else { throw CutoverError(problems.joined(separator: "\n  ")) }
     return omitted
+  }
+  /// Describes the privileges that a dump restores as their grantor, which only a superuser can become.
+  private func delegatedGrants() throws(SQLError) -> [String] {
+    let scope: CatalogScope = CutoverServer.scope
+    return try source.client.texts(
+      """
+      SELECT DISTINCT format('only a superuser can copy what %s has granted on the %s %s; grant that as the owner instead',
+        grantor::regrole, type, identity) FROM (SELECT tableoid, oid, relowner, relacl FROM \(scope.relations)
+          UNION ALL SELECT c.tableoid, c.oid, relowner, attacl FROM pg_attribute, \(scope.relations) AND attrelid = c.oid
+          UNION ALL SELECT tableoid, oid, proowner, proacl FROM \(scope.functions)
+          UNION ALL SELECT tableoid, oid, nspowner, nspacl FROM \(scope.objects("pg_namespace", schema: "oid"))
+        ) o (catalog, id, owner, list), aclexplode(nullif(list, '{}')), pg_identify_object(catalog, id, 0)
+      WHERE grantor <> owner AND \(MovedRoles.isOrdinary("pg_get_userbyid(grantor)")) ORDER BY 1 LIMIT 20
+      """)
   }
   /// Returns the statement that creates a database with the source's owner, encoding and locale.
   private func creation(of name: String, version: Int) throws(SQLError) -> String {
@@ -131,7 +148,8 @@ struct DatabaseCopy {
       SELECT oid::text FROM pg_namespace WHERE nspname = ANY (\(CatalogScope.array(existing)))
         OR nspname = 'public' AND pg_get_userbyid(nspowner) ~ '\(MovedRoles.ofProvider)'
       """
-    contents.keepExisting(schemas: Set(try source.client.texts(kept).compactMap { Int($0) }))
+    let schemas: Set<Int> = Set(try source.client.texts(kept).compactMap { Int($0) })
+    contents.keepExisting(schemas: schemas, hasPublic: existing.contains("public"))
     func restore(schemas: Bool, _ mode: String) throws {
       try SystemFiles.write(contents.list(ofSchemas: schemas), to: "\(folder)/list", mode: 0o600)
       let options: [String] = [

@@ -1,6 +1,6 @@
 /// The table of contents of a dump, from which `pg_restore` can load a part.
 ///
-/// Entries are told apart by their numbers and types, and never by the names of objects, which can be any text.
+/// Entries are told apart by their numbers and types, because the name of an object can be any text.
 struct DumpContents {
   /// The row of a system catalog.
   struct Address: Hashable {
@@ -47,11 +47,14 @@ struct DumpContents {
     entries.removeAll { omitted.contains($0.number) }
   }
   /// Removes the creation, the owners and the comments of schemas, and keeps their privileges and their contents.
-  mutating func keepExisting(schemas: Set<Int>) {
+  ///
+  /// - Parameter hasPublic: Whether `public` is among them, which can have a comment without having an entry.
+  mutating func keepExisting(schemas: Set<Int>, hasPublic: Bool) {
     let numbers: Set<Int> = Set(entries.filter { $0.isSchema && schemas.contains($0.address.object) }.map(\.number))
-    entries.removeAll {
-      numbers.contains($0.number)
-        || $0.text.hasPrefix("COMMENT - SCHEMA ") && $0.dependencies.contains(where: numbers.contains)
+    entries.removeAll { entry in
+      guard entry.text.hasPrefix("COMMENT - SCHEMA ") else { return numbers.contains(entry.number) }
+      return entry.dependencies.contains(where: numbers.contains)
+        || hasPublic && entry.text.hasPrefix("COMMENT - SCHEMA \"public\" ")
     }
   }
   /// Returns a list for `--use-list`, either of the schemas with their privileges or of all other entries.

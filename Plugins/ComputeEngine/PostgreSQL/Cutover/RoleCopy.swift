@@ -35,11 +35,11 @@ struct RoleCopy {
     onProgress("note: passwords are not copied; set those of \(logins.joined(separator: ", ")) with \\password in psql")
   }
   /// Copies the privileges and settings of the database, and gives it the source's values of parameters that differ.
-  func configure(_ target: CutoverServer) throws(SQLError) {
-    let (database, name): (String, String) = (target.database, AdminClient.literal(target.database))
+  func configure(_ database: String, on target: AdminClient) throws(SQLError) {
+    let name: String = AdminClient.literal(database)
     let own: String = "pg_database WHERE datname = current_database()"
     // The settings that a role already has on the target take effect without a copy.
-    let present: [String] = try target.client.texts(
+    let present: [String] = try target.texts(
       "SELECT concat(pg_get_userbyid(setrole), '.', name, '=', value) FROM \(MovedRoles.settings) WHERE setrole <> 0")
     let missing: String = """
       (setrole = 0 OR concat(pg_get_userbyid(setrole), '.', name, '=', value) <> ALL (\(CatalogScope.array(present))))
@@ -54,19 +54,19 @@ struct RoleCopy {
         FROM \(own) AND datconnlimit <> -1
       """
     let parameters: DatabaseParameters = try DatabaseParameters(of: source.client)
-    let adopted: [String] = try parameters.differences(from: DatabaseParameters(of: target.client)).compactMap {
+    let adopted: [String] = try parameters.differences(from: DatabaseParameters(of: target)).compactMap {
       guard case .values = $0.difference.kind, parameters.stored[$0.parameter] == nil,
         let value = parameters.effective[$0.parameter]?.value
       else { return nil }
       return "UNION ALL SELECT 0, 0, \(AdminClient.literal($0.parameter)), \(AdminClient.literal(value))"
     }
     let all: String = "(TABLE stored \(adopted.joined(separator: " "))) settings"
-    try target.client.run("BEGIN")
+    try target.run("BEGIN")
     try attempt(
       "WITH stored AS (SELECT * FROM \(MovedRoles.settings)) " + settings(of: missing, in: database, from: all),
-      on: target.client)
-    try attempt(privileges, on: target.client)
-    try target.client.run("COMMIT")
+      on: target)
+    try attempt(privileges, on: target)
+    try target.run("COMMIT")
   }
 
   /// Runs the statements that a query of the source returns, each after a description, in the open transaction.

@@ -91,12 +91,14 @@ struct ObjectDifference: Equatable {
     case .unknown(let reason): return "\(name) cannot be compared, because \(reason)"
     case .values(let own, let other, .shown):
       let (left, right): ([Substring], [Substring]) = (own.split(separator: "\n"), other.split(separator: "\n"))
-      let isReordered: Bool = left.sorted() == right.sorted()
-      func shown(_ lines: [Substring], without common: [Substring]) -> String {
-        let text: String = lines.filter { isReordered || !common.contains($0) }.joined(separator: ", ")
-        return text.isEmpty ? "none" : text.count > 200 ? text.prefix(200) + "…" : text
+      // Of two lists, only the elements that differ are shown, unless only their order does.
+      let common: Set<Substring> = Set(left) == Set(right) ? [] : Set(left).intersection(right)
+      let sides: [String] = [(source, left), (target, right)].compactMap { (title: String, lines: [Substring]) in
+        let text: String = lines.filter { !common.contains($0) }.joined(separator: ", ")
+        guard !text.isEmpty else { return common.isEmpty ? "\(title): none" : nil }
+        return "\(common.isEmpty ? "" : "only ")\(title): \(text.prefix(200))\(text.count > 200 ? "…" : "")"
       }
-      return "\(name) differs (\(source): \(shown(left, without: right)); \(target): \(shown(right, without: left)))"
+      return "\(name) differs (\(sides.joined(separator: "; ")))"
     case .values: return "\(name) differs"
     }
   }
