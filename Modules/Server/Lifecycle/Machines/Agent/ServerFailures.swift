@@ -1,3 +1,4 @@
+import BorealisService
 import BorealisSystem
 import Foundation
 
@@ -15,12 +16,15 @@ struct ServerFailures {
   /// The end of the part of the log that has been read, or nil to begin at its end.
   private var offset: UInt64?
   private var firstFailure: ContinuousClock.Instant?
+  /// The latest failure if it is the refusal of a volume that was rolled back, which a host logs only once.
+  private var rollback: String?
 
   init(isNewProcess: Bool = false) { offset = isNewProcess ? 0 : nil }
 
   /// Reads the new lines of the log in a host's directory, unless the instance runs; blocks.
   mutating func update(in directory: String, hasInstance: Bool) {
     guard !hasInstance else { return self = ServerFailures() }
+    if let rollback, let firstFailure, platform.now - firstFailure >= Self.span { reason = rollback }
     guard let log = FileHandle(forReadingAtPath: directory + "/up.log"), let end = try? log.seekToEnd() else { return }
     let start: UInt64 = max(offset ?? end, end - min(end, 1 << 16))
     offset = end
@@ -29,7 +33,7 @@ struct ServerFailures {
       let latest = Self.lastReason(in: String(decoding: data, as: UTF8.self))
     else { return }
     let since: ContinuousClock.Instant = firstFailure ?? platform.now
-    firstFailure = since
+    (firstFailure, rollback) = (since, latest.hasPrefix(RollbackGuard.finding) ? latest : nil)
     if platform.now - since >= Self.span { reason = latest }
   }
 
