@@ -555,7 +555,7 @@ PARTS = [
          scripts("Replication", standby="refusals changing_source failovers partners interrupted_copy "
                  "client_certificates full_disk imports"), needs=("aws",), needs_root=True),
     Part("standby-differences", LONG, 200, 2400, scripts("Replication", standby_differences=""), needs=("aws",)),
-    Part("standby-copies", LONG, 300, 2400, scripts("Replication", standby_copies="")),
+    Part("standby-copies", LONG, 300, 2400, scripts("Replication", standby_copies=""), needs=("aws",)),
     Part("standby-versions", LONG, 600, 3600,
          f'for server in {servers("13.23", "14.23", "16.14", "17.10", "18.6")}; do (PATH="$(realpath $server):$PATH"; '
          + scripts("Replication", standby="follow_and_promote") + " && "
