@@ -162,7 +162,7 @@ def first_copy(space: Workspace) -> None:
     """The copy takes no logs, and holds the WAL that it needs, but only until it has arrived."""
     standby = Standby(space)
     with plain_source(64) as source:
-        for folder in "pg_logs", "base/logs":
+        for folder in "pg_logs", "pg_stat/logs":
             (source.path / "data" / folder).mkdir()
             (source.path / "data" / folder / "server.log").write_text("a statement")
             shutil.chown(source.path / "data" / folder, source.path.owner())
@@ -186,11 +186,11 @@ def first_copy(space: Workspace) -> None:
         finally:
             os.kill(sender, signal.SIGCONT)
         wait_until("the standby runs", lambda: "Ctrl-C" in space.log("trial") or space.running["trial"].poll())
-        contains(space.log("trial"), "base/logs", "pg_logs")
+        contains(space.log("trial"), "pg_stat/logs", "pg_logs")
         standby.follows(source.login)
         equal(digest(standby.login), digest(source.login))
         source.sees("SELECT count(*) FROM pg_replication_slots", "0")
-    logs = "SELECT count(*) FROM (SELECT pg_ls_dir('.') UNION SELECT pg_ls_dir('base')) f (name) WHERE name ~ 'logs'"
+    logs = "SELECT count(*) FROM (SELECT pg_ls_dir('.') UNION SELECT pg_ls_dir('pg_stat')) f (name) WHERE name ~ 'logs'"
     equal(space.sql("trial", logs), "0")
 
 

@@ -115,8 +115,8 @@ package struct SourceSurvey {
       """
       SELECT format('it has the tablespace %I; move its contents to pg_default, and drop it', spcname)
       FROM pg_tablespace WHERE oid >= 16384
-      UNION ALL SELECT format('its first superuser %I cannot log in, which the cluster needs; allow that', rolname)
-      FROM pg_roles WHERE oid = 10 AND NOT (rolcanlogin AND rolsuper)
+      UNION ALL SELECT 'it has no superuser that can log in, without which the standby cannot be monitored; allow '
+        || 'the login of one, which needs no password' WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolcanlogin AND rolsuper)
       UNION ALL SELECT format('the slot %I is logical or in use; choose another name', slot_name)
       FROM pg_replication_slots WHERE slot_name = '\(source.slot ?? "")' AND (active OR slot_type = 'logical')
       """)
