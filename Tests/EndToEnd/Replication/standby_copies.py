@@ -47,7 +47,6 @@ def names(space: Workspace) -> None:
         dba.sql("""ALTER ROLE postgres RENAME TO owner;
             ALTER ROLE owner NOLOGIN CONNECTION LIMIT 0 VALID UNTIL '2020-01-01';
             CREATE ROLE postgres LOGIN; ALTER DATABASE template1 ALLOW_CONNECTIONS false""")
-        # Only this machine lacks the library, so the source's own sessions do without it.
         dba.sql("ALTER ROLE dba SET session_preload_libraries = 'absent'; DELETE FROM accounts WHERE id > 100")
         standby.login.sees(COUNT, "100")
         standby.kill()
@@ -57,11 +56,12 @@ def names(space: Workspace) -> None:
         contains(space.tool("sql", "--cluster", "trial", "\\d accounts"), "balance")
         equal(space.at("trial", "latest", "SELECT current_user || count(*) FROM accounts"), "owner100")
         equal(exported(standby, "renamed", COUNT, database="shop"), "100")
+        dba.sql("ALTER ROLE dba RESET ALL", "options=-csession_preload_libraries=")
         space.stop("trial")
         space.up("trial", "--copy-again")
         standby.follows(as_app(dba))
 
-        dba.sql("ALTER ROLE dba NOLOGIN; DELETE FROM accounts WHERE id > 50", "options=-csession_preload_libraries=")
+        dba.sql("ALTER ROLE dba NOLOGIN; DELETE FROM accounts WHERE id > 50")
         standby.login.sees(COUNT, "50")
     standby.kill()
     space.up("trial")
