@@ -43,16 +43,21 @@ struct StoppedData {
   }
   /// Uses the server's single-user mode, which needs no role and admits closed databases.
   private func unlock(with server: Program) throws(ServerError) {
-    var failure: ServerError = ServerError(.unusableData, path, "has no database; choose an earlier time")
+    var reason: String = "no database was found"
     for database in CatalogNames.databases(read) {
       let arguments: [String] = server.arguments + Self.singleUserSettings.flatMap { ["-c", $0] }
       let program: Program = Program(
         path: server.path, arguments: ["--single"] + arguments + ["--", database], user: owner,
         directory: server.directory,
         environment: server.environment.filter { $0.hasPrefix("LD_PRELOAD=") } + ["BOREALIS_NAMES_USER=1"])
-      do { return try run(program, on: Array("\(Self.unlocking)\n\(Self.opening)\n".utf8)) } catch { failure = error }
+      do { return try run(program, on: Array("\(Self.unlocking)\n\(Self.opening)\n".utf8)) } catch {
+        reason = error.detail
+      }
     }
-    throw failure
+    throw ServerError(
+      .notStarted, "the source's first superuser",
+      "cannot log in, and could not be unlocked in single-user mode: \(reason)\nUnder root, that needs "
+        + "\(AccessLibrary.name) beside the program, and a directory that is not mounted noexec")
   }
 
   /// Runs a program whose input is so short that it fits into a pipe.
@@ -65,10 +70,12 @@ struct StoppedData {
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     _ = write(ends[1], input, input.count)
     close(ends[1])
-    // `Program.files` would keep the output out of the error.
+    // `Program.files` would keep the output out of the error. The shell must not get the environment, from which the
+    // access library removes itself.
+    let command: [String] = program.environment + [program.path] + program.arguments
     var shell: Program = Program(
-      path: "/bin/sh", arguments: ["-c", "exec \"$0\" \"$@\" <&3", program.path] + program.arguments,
-      user: program.user, directory: program.directory, environment: program.environment)
+      path: "/bin/sh", arguments: ["-c", "exec env \"$@\" <&3", "sh"] + command, user: program.user,
+      directory: program.directory)
     shell.inheritedDescriptors = [ends[0]]
     _ = try ChildProcess.run(shell, milliseconds: Self.timeoutMilliseconds)
   }
