@@ -51,9 +51,9 @@ struct ControlConnection {
     case "stop":
       onStop()
       return try done()
-    case "archive":
+    case "request":
       // The backup runs as soon as the volume is open, which can be long before the writer accepts connections.
-      guard start.hasInstances, let cluster = start.cluster else { break }
+      guard case .archive? = try? request.management(), start.hasInstances, let cluster = start.cluster else { break }
       let end: BackupEnd
       do { end = try wait { try await cluster.archive() } } catch {
         refusal += "; \(error)"
