@@ -122,8 +122,12 @@ def all_rolled_back(fleet: Fleet) -> None:
 
     def refusal() -> str:
         restart(lambda root: (shutil.rmtree(root), subprocess.run(["cp", "-a", root + ".old", root], check=True)))
-        fleet.until("the check names the cause", lambda: "--leave-backup" in first.ask("check", fails=None))
-        return first.ask("check", fails=True)
+        before = {one: one.said("host").count("was rolled back") for one in fleet.machines}
+        fleet.until(
+            "two hosts have refused",
+            lambda: sum(one.said("host").count("was rolled back") > n for one, n in before.items()) > 1,
+        )
+        return fleet.until("the check says why", lambda: re.findall("was rolled.*", first.ask("check", fails=None)))[0]
 
     for machine in fleet.machines:
         machine.start()
@@ -134,11 +138,7 @@ def all_rolled_back(fleet: Fleet) -> None:
     sql(fleet.whole(), "INSERT INTO t VALUES (2)")
     first.ask("backups commits")
     for number in (3, 4):
-        said, lines = refusal(), sum(one.said("host").count("was rolled back") for one in fleet.machines)
-        fleet.until(
-            "another host has refused",
-            lambda lines=lines: sum(one.said("host").count("was rolled back") for one in fleet.machines) > lines,
-        )
+        said = refusal()
         first.ask("claim", "--as", "original", "--leave-backup", left_backup(said))
         writer = fleet.whole()
         sql(writer, f"INSERT INTO t VALUES ({number})")
