@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""standby_differences.py BINARY [SCENARIO...]: after a move through a standby cluster, clients see the same database."""
+"""standby_differences.py BINARY [SCENARIO...]: clients see the same database after a promotion."""
 
 import re
 import shlex
@@ -54,7 +54,9 @@ def parameters(space: Workspace) -> None:
         said = standby.create(uri(source.login), *SINGLE, "--set", "parameters.work_mem=3MB")
         contains(said, "datestyle='ISO, DMY'", "log_min_duration_statement is '2s'", "pg_stat_statements.*")
         equal(standby.login.sql(SEEN), expected.replace("Asia/Tokyo", "Europe/Berlin"))
-        equal(standby.login.sql("SELECT current_setting('lock_timeout'), current_setting('synchronous_commit')"), "0|on")
+        equal(
+            standby.login.sql("SELECT current_setting('lock_timeout'), current_setting('synchronous_commit')"), "0|on"
+        )
 
         source.sql("GRANT pg_read_all_settings TO replicator")
         configure(source, timezone="Asia/Tokyo", track_commit_timestamp="on")
@@ -81,7 +83,8 @@ def parameters(space: Workspace) -> None:
     expected = expected.replace("3MB", "9MB")
     equal(standby.login.sql(SEEN), expected)
     equal(standby.login.sql("SHOW default_transaction_isolation"), "serializable")
-    standby.login.sql("BEGIN; DELETE FROM accounts WHERE id = 1; PREPARE TRANSACTION 'one'; COMMIT PREPARED 'one'")
+    standby.login.sql("BEGIN; DELETE FROM accounts WHERE id = 1; PREPARE TRANSACTION 'one'")
+    standby.login.sql("COMMIT PREPARED 'one'")
     standby.tool("add-reader")
     replace(standby.login, port=standby.port + 1).sees(SEEN, expected)
 
@@ -173,7 +176,9 @@ def origins(space: Workspace) -> None:
         restart(source)
         source.sql(f"""SELECT pg_replication_origin_create('o' || n), pg_replication_origin_advance('o' || n, '0/1')
             FROM generate_series({first}, {last}) n""")
-        wait_until("the standby has the origins", lambda: standby.login.attempt(f"{count} HAVING count(*) = {last}").stdout)
+        wait_until(
+            "the standby has the origins", lambda: standby.login.attempt(f"{count} HAVING count(*) = {last}").stdout
+        )
 
     with plain_source() as source:
         source.sql("GRANT SELECT ON pg_replication_origin_status TO app")
