@@ -65,7 +65,8 @@ struct AdoptedParameters: Equatable, Sendable {
 extension PostgreSQLEngine {
   /// The adopted parameters with which the running servers replace the cluster's own.
   package var adoptedParameters: [String: String] {
-    let adopted: [ServerParameter] = servers.first?.parameters.filter { $0.reason == AdoptedParameters.reason } ?? []
+    let server: PostgreSQLServer? = servers.first { $0.configuration.role == .primary } ?? servers.first
+    let adopted: [ServerParameter] = server?.parameters.filter { $0.reason == AdoptedParameters.reason } ?? []
     return Dictionary(adopted.map { ($0.name, $0.value) }) { $1 }
   }
 }

@@ -93,7 +93,7 @@ package final class PostgreSQLServer: Sendable {
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
     let file: SettingsFile = SettingsFile(
-      parameters: parameters, adopted: configuration.adopted.values(for: installation, isInRecovery: isStandby),
+      parameters: parameters, adopted: Self.adoptedValues(configuration, installation, isInRecovery: isStandby),
       logsPageImages: configuration.logsPageImages)
     settingsFile = Guarded(file)
     files.awaitFormerServer()
@@ -158,6 +158,19 @@ package final class PostgreSQLServer: Sendable {
     let (name, origins): (String, Int) = configuration.adopted.originsForReplay(version: installation.version)
     if configuration.recovery != nil { minima[name] = origins }
     return minima
+  }
+  /// Returns the adopted values with which a server starts, and warns of those that it must omit.
+  private static func adoptedValues(
+    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, isInRecovery: Bool
+  ) -> [String: String] {
+    let values: [String: String] = configuration.adopted.values(for: installation, isInRecovery: isInRecovery)
+    for (name, value) in configuration.adopted.values.sorted(by: <)
+    where values[name] == nil && configuration.parameters[name] == nil {
+      configuration.onLog(
+        "[\(getpid())] borealis WARNING:  the source's \(name)='\(value)' is omitted, because PostgreSQL "
+          + "\(installation.version) rejects it on this machine; install any locale or time zone that it names")
+    }
+    return values
   }
   /// Returns the parameters with which a server starts.
   private static func parameters(
