@@ -100,7 +100,7 @@ class Move:
         with connect(replace(self.superuser, database="postgres")) as blocker:
             blocker.execute("ALTER DATABASE shop CONNECTION LIMIT 99")
             switch = self.guide.start("exec " + self.guide.commands(SWITCH))
-            self.awaits(switch, self.superuser, "ALTER DATABASE")
+            self.awaits(switch, self.superuser, "BEGIN; ALTER DATABASE")
             yield switch
             blocker.rollback()
 
@@ -299,10 +299,12 @@ def awkward_names(move: Move) -> None:
     value = {"ParameterName": "datestyle", "ParameterValue": "German, DMY", "ApplyMethod": "immediate"}
     move.service.rds.modify_db_cluster_parameter_group(DBClusterParameterGroupName="logical", Parameters=[value])
     target.sees("SHOW DateStyle", "German, DMY")
+    contains(guide.run(PREPARE, code=1), "the locale of the database differs", "name a database that does not exist")
+    guide.accepted = ["the locale of the database"]
     contains(guide.run(PREPARE, code=1), "only a superuser can create the event trigger audit")
     equal(source.sql("SELECT count(*) FROM pg_publication"), "0")
     equal(target.sql("SELECT to_regrole('analyst')"), "")
-    guide.accepted = ["the event trigger audit"]
+    guide.accepted.append("the event trigger audit")
     guide.run(PREPARE, SUBSCRIBE, SWITCH, REMOVAL)
     equal(replace(source, database="template1").sql("SELECT count(*) FROM pg_replication_slots"), "0")
     equal(target.sql('SELECT note FROM "ACL - SCHEMA ""x"" "."new\nline"'), "kept")

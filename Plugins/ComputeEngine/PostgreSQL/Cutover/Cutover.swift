@@ -48,12 +48,12 @@ package struct Cutover {
     let copy: CutoverServer = try reporting("the copy has failed") {
       try self.copy(to: target, rows: true, checkSignals)
     }
-    try reporting("the database was copied, but differs") { try refuse(refusal(of: compare(with: copy))) }
+    try reporting("the database was copied, but differs") { try Self.refuse(refusal(of: compare(with: copy))) }
   }
   /// Copies the schema and the roles, and then publishes the source's tables.
   package func prepare(target: String, checkSignals: @escaping () throws -> Void) throws {
     try reporting("the preparation has failed") {
-      try refuse(source.obstaclesAsSource())
+      try Self.refuse(source.obstaclesAsSource())
       let copy: CutoverServer = try self.copy(to: target, rows: false, checkSignals)
       try copy.createMarker()
       try source.publish()
@@ -75,7 +75,7 @@ package struct Cutover {
     try reporting("a switch would be refused") {
       guard let target else {
         for note in try source.notesAsSource() { onProgress("note: \(note)") }
-        return try refuse(source.obstaclesAsSource())
+        return try Self.refuse(source.obstaclesAsSource())
       }
       try verifying(CutoverServer(ConnectionString(target, title: "the target"))) { verify in try verify() }
     }
@@ -106,7 +106,7 @@ package struct Cutover {
   private static func describe(_ error: any Error) -> String {
     (error as? SQLError).map { CutoverError($0).description } ?? "\(error)"
   }
-  private func refuse(_ obstacles: [String]) throws(CutoverError) {
+  static func refuse(_ obstacles: [String]) throws(CutoverError) {
     guard obstacles.isEmpty else { throw CutoverError(obstacles.joined(separator: "\n  ")) }
   }
 
@@ -117,9 +117,7 @@ package struct Cutover {
   }
   /// Reports the differences that the user has accepted, and returns the lines that refuse the others.
   private func refusal(of comparison: DatabaseComparison) throws(SQLError) -> [String] {
-    let differences: [(name: String, text: String)] = try comparison.differences().map {
-      ($0.name, $0.description(source: source.terms.source, target: source.terms.target))
-    }
+    let differences: [AcceptedDifferences.Finding] = try comparison.differences().map(\.finding)
     for name in accepted.names {
       let text: String? = differences.first { $0.name == name }?.text
       onProgress(text.map { "accepted: \($0)" } ?? "note: no difference has the name '\(name)'")
@@ -132,7 +130,7 @@ package struct Cutover {
   {
     for note in try source.notesAsSource() { onProgress("note: \(note)") }
     let definitions: DatabaseComparison = try compare(with: target)
-    try refuse(source.obstaclesAsSource() + source.obstacles(to: target) + refusal(of: definitions))
+    try Self.refuse(source.obstaclesAsSource() + source.obstacles(to: target) + refusal(of: definitions))
     try catchUp(target)
     let fingerprints: [[String]] = try [source.fingerprint(), target.fingerprint()]
     let removal: String = "DROP PUBLICATION IF EXISTS \(target.terms.publication)"
@@ -142,13 +140,13 @@ package struct Cutover {
     let comparison = try RowComparison(source, target)
     try comparison.startWatching()
     defer { try? comparison.stopWatching() }
-    try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
+    try Self.refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
     try body {
       // A write that commits between these two checks is found by the second.
-      try refuse(target.openWrites())
-      try refuse(comparison.breaches())
-      try refuse(source.obstaclesAsSource() + source.obstacles(to: target))
-      try refuse(definitions.changes())
+      try Self.refuse(target.openWrites())
+      try Self.refuse(comparison.breaches())
+      try Self.refuse(source.obstaclesAsSource() + source.obstacles(to: target))
+      try Self.refuse(definitions.changes())
       for (server, fingerprint) in zip([source, target], fingerprints) where try server.fingerprint() != fingerprint {
         throw CutoverError(
           "DDL, TRUNCATE or a restart of the replication has changed \(server.title) during the comparison; run the "
@@ -176,7 +174,7 @@ package struct Cutover {
     do {
       try lock.close()
       try lock.endSessions()
-      try refuse(lock.remainingClients())
+      try Self.refuse(lock.remainingClients())
       try lock.blockWrites()
       guard try source.isFollowed(by: target, within: .seconds(Self.pauseSeconds)) else {
         throw CutoverError("the last writes have not reached the target; its log shows any error")
@@ -185,7 +183,7 @@ package struct Cutover {
       try verify()
       // A scheduled job may have started since the source was closed.
       try lock.endSessions()
-      try refuse(source.openWrites() + lock.remainingClients())
+      try Self.refuse(source.openWrites() + lock.remainingClients())
       // A subscription commits asynchronously. This commit flushes the WAL, which makes all applied changes durable.
       try lock.handOver { () throws(SQLError) in
         try target.client.run("ALTER SUBSCRIPTION \(CutoverServer.name) DISABLE")

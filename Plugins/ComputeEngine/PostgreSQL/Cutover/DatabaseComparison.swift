@@ -49,11 +49,9 @@ final class DatabaseComparison {
     var scope: CatalogScope = CutoverServer.scope
     scope.hasMaintain = min(source.version, target.version) >= 17
     scope.administrators = roles.administrators + ["pg_database_owner", "rdsadmin"]
-    let database: ObjectKind = ObjectKind(
-      "'the database'::text", from: "pg_database d WHERE datname = current_database()",
-      scope.access("datacl", "'d'", "datdba", isBuiltIn: "true") + [
-        ObjectKind.Property("connection limit", "datconnlimit"), ObjectKind.Property("locale", Self.locale),
-      ])
+    var database: ObjectKind = Self.databaseLocale
+    database.properties +=
+      scope.access("datacl", "'d'", "datdba", isBuiltIn: "true") + [ObjectKind.Property("connection limit", "datconnlimit")]
     func side(_ server: CutoverServer, isSource: Bool) -> Side {
       Side(
         server: server, definitions: scope.definitions(version: server.version),
@@ -63,11 +61,17 @@ final class DatabaseComparison {
     administrators = roles.administrators
     snapshots = try [self.source.snapshot(), self.target.snapshot()]
   }
-  /// The locale of the database `d`. That of ICU or of the built-in provider has a different column in each version.
-  private static let locale: String = """
-    translate(lower(concat_ws(' and ', datcollate, datctype, to_jsonb(d) ->> 'daticulocale', to_jsonb(d) ->> 'datlocale',
-      to_jsonb(d) ->> 'daticurules')), '-', '')
-    """
+  /// The properties of the database that cannot change after its creation.
+  static var databaseLocale: ObjectKind {
+    // The locale of ICU or of the built-in provider has a different column in each version.
+    let locale: String = """
+      translate(lower(concat_ws(' and ', datcollate, nullif(datctype, datcollate), to_jsonb(d) ->> 'daticulocale',
+        to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticurules')), '-', '')
+      """
+    return ObjectKind(
+      "'the database'::text", from: "pg_database d WHERE datname = current_database()",
+      [ObjectKind.Property("locale", locale), ObjectKind.Property("encoding", "pg_encoding_to_char(encoding)")])
+  }
 
   // MARK: Differences between the servers
 

@@ -22,7 +22,7 @@ struct DatabaseCopy {
     let (server, exists): (AdminClient, Bool) = try connect()
     let programs: DumpPrograms = try DumpPrograms(
       source: source.version, target: server.majorVersion(), checkSignals: checkSignals)
-    if exists { try requireEmpty(server) }
+    if exists { try requireSuitable(server) }
     let omitted: Set<DumpContents.Address> = try omissions(on: server)
     // The directory for temporary files may be in memory, which a dump with rows could fill.
     let folder: String = "borealis-dump-" + ServerDirectories.randomPassword().filter(\.isLetter).prefix(8)
@@ -67,7 +67,8 @@ struct DatabaseCopy {
     }
     return (own, true)
   }
-  private func requireEmpty(_ database: AdminClient) throws {
+  /// Refuses an existing database that is not empty, or that has another encoding or locale.
+  private func requireSuitable(_ database: AdminClient) throws {
     let scope: CatalogScope = CutoverServer.scope
     let query: String = """
       SELECT \(CatalogScope.relationName) FROM \(scope.relations) UNION ALL SELECT \(CatalogScope.functionName)
@@ -76,6 +77,11 @@ struct DatabaseCopy {
     if let object = try database.texts(query).first {
       throw CutoverError("the target's database already has \(object); drop that database, or name another one")
     }
+    let kinds: [ObjectKind] = [DatabaseComparison.databaseLocale]
+    let differences: [ObjectDifference] = try source.client.inventory(of: kinds).differences(from: database.inventory(of: kinds))
+    try Cutover.refuse(
+      accepted.refusal(
+        of: differences.map(\.finding), remedy: "name a database that does not exist yet, or accept the difference"))
   }
   /// Returns the objects that are left out, and refuses those that the target's user cannot create unless accepted.
   private func omissions(on server: AdminClient) throws -> Set<DumpContents.Address> {
@@ -94,7 +100,7 @@ struct DatabaseCopy {
           AND prokind <> 'a' AND (proleakproof OR prolang IN (SELECT oid FROM pg_language WHERE NOT lanpltrusted))
       ) objects (catalog, id, name, reason) ORDER BY 3
       """
-    var (omitted, refused): (Set<DumpContents.Address>, [(name: String, text: String)]) = ([], [])
+    var (omitted, refused): (Set<DumpContents.Address>, [AcceptedDifferences.Finding]) = ([], [])
     for row in try source.client.run(query) {
       omitted.insert(DumpContents.Address(catalog: try row.get(0), object: try row.get(1)))
       let (name, reason): (String, String) = (try row.get(2), try row.get(3))
@@ -103,7 +109,7 @@ struct DatabaseCopy {
     let problems: [String] =
       try (isSuperuser ? [] : delegatedGrants())
       + accepted.refusal(of: refused, remedy: "remove these from the source, or leave each out")
-    guard problems.isEmpty else { throw CutoverError(problems.joined(separator: "\n  ")) }
+    try Cutover.refuse(problems)
     return omitted
   }
   /// Describes the privileges that a dump restores as their grantor, which only a superuser can become.
