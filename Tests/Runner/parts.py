@@ -49,7 +49,8 @@ PG_RARE_CASES = PG + (
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + (
-    r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|PoolScheduler|Refusal|Replication|Standby(Copy)?)Tests"
+    r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|Cutover|PoolScheduler|Refusal|Replication"
+    r"|Standby(Copy)?)Tests"
 )
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
@@ -550,6 +551,12 @@ PARTS = [
          + f'export BOREALIS_SOURCE_PROGRAMS="$(realpath {servers("16.14")})"; '
          + scripts("Replication", postgresql_guide="replication"),
          needs=WITH_PROXY, reads_manual=True),
+    Part("cutover", LONG, 150, 2400,
+         f'export BOREALIS_VERSIONS="$(realpath {servers(*ALL_SERVERS)})"; '
+         + scripts("Replication", postgresql_cutover=""), needs=("aws", "postgresql-versions", "extensions"),
+         reads_manual=True),
+    Part("cutover-machines", LONG, 150, 2400, scripts("Replication", cutover_machines=""), needs=("aws", "etcd"),
+         needs_root=True, reads_manual=True),
     Part("standby", PRODUCT, 40, 900, scripts("Replication", standby="follow_and_promote"), needs=("aws",)),
     Part("standby-long", LONG, 240, 2400,
          scripts("Replication", standby="refusals changing_source failovers partners interrupted_copy "

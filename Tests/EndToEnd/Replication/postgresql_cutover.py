@@ -147,7 +147,9 @@ def scheduled_job(binary: str) -> None:
     with plain_servers(binary, "", "") as move:
         guide, server, source = move.guide, move.server, move.source
         with (server.path / "data/postgresql.conf").open("a") as settings:
-            settings.write("shared_preload_libraries=pg_cron\ncron.use_background_workers=on\ncron.database_name=shop\n")
+            settings.write(
+                "shared_preload_libraries=pg_cron\ncron.use_background_workers=on\ncron.database_name=shop\n"
+            )
         server.stop("fast")
         server.start()
         source.sql("CREATE ROLE app LOGIN; CREATE TABLE t (n serial PRIMARY KEY); ALTER TABLE t OWNER TO app")

@@ -10,7 +10,6 @@ Usage: postgresql_guide.py BINARY [SCENARIO...]
 
 import contextlib
 import os
-import re
 import signal
 import shutil
 import subprocess

@@ -51,7 +51,9 @@ final class DatabaseComparison {
     scope.administrators = roles.administrators + ["pg_database_owner", "rdsadmin"]
     var database: ObjectKind = Self.databaseLocale
     database.properties +=
-      scope.access("datacl", "'d'", "datdba", isBuiltIn: "true") + [ObjectKind.Property("connection limit", "datconnlimit")]
+      scope.access("datacl", "'d'", "datdba", isBuiltIn: "true") + [
+        ObjectKind.Property("connection limit", "datconnlimit")
+      ]
     func side(_ server: CutoverServer, isSource: Bool) -> Side {
       Side(
         server: server, definitions: scope.definitions(version: server.version),

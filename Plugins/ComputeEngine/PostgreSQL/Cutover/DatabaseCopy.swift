@@ -78,7 +78,8 @@ struct DatabaseCopy {
       throw CutoverError("the target's database already has \(object); drop that database, or name another one")
     }
     let kinds: [ObjectKind] = [DatabaseComparison.databaseLocale]
-    let differences: [ObjectDifference] = try source.client.inventory(of: kinds).differences(from: database.inventory(of: kinds))
+    let differences: [ObjectDifference] = try source.client.inventory(of: kinds).differences(
+      from: database.inventory(of: kinds))
     try Cutover.refuse(
       accepted.refusal(
         of: differences.map(\.finding), remedy: "name a database that does not exist yet, or accept the difference"))
