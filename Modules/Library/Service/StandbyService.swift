@@ -7,8 +7,8 @@ import BorealisSystem
 
 /// The operation of `borealis promote`.
 ///
-/// Its result `position` says up to where the source's WAL was replayed. If the cluster was running, `differences` has a
-/// line for each difference from the source, and `password` may have a sentence about the superuser's password.
+/// Its result `position` says up to where the source's WAL was replayed. If the cluster was running, `differences` has
+/// a line for each difference from the source, and `password` may have a sentence about the superuser's password.
 package enum PromoteOperation {
   static let name: String = "promote"
 

@@ -74,26 +74,12 @@ package final class PostgreSQLServer: Sendable {
     self.configuration = configuration
     installation = try PostgreSQLInstallation.find(version: version, in: configuration.places)
     files = try ServerFiles(configuration, owner: owner)
-    var settings = ServerSettings(
-      version: version, capacity: configuration.bounds.upperBound, isTransient: configuration.isTransient,
-      diskCapacity: configuration.diskCapacity)
-    settings.least = configuration.bounds.lowerBound
-    settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
-    // A standby exits if it finds an in-place tablespace without `allow_in_place_tablespaces`, which this turns on.
-    // Versions below 15 may lack it, so their standbys, like all primaries, get it only if the data already needs it.
-    let isStandby: Bool = configuration.role != .primary || configuration.recovery != nil
-    settings.mayHaveOwnTablespaces = configuration.hasOwnTablespaces || isStandby && version >= 15
-    settings.progressMilliseconds = configuration.progressMilliseconds
-    settings.hasParallelQuery = configuration.features.hasParallelQuery
+    settings = try Self.settings(configuration, installation, files, owner)
     let hasModels = !configuration.features.models.isEmpty
-    if hasModels { settings.extensionPath = ModelExtension.parameter(of: installation, in: files.directory) }
-    if isStandby { settings.minima = try Self.minima(configuration, installation, owner) }
-    settings.adoptedLimits = configuration.adopted.limits
-    self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
     fixedParameters = parameters.filter { $0.place == .commandLine }
     let file: SettingsFile = SettingsFile(
-      parameters: parameters, adopted: Self.adoptedValues(configuration, installation, isInRecovery: isStandby),
+      parameters: parameters, adopted: Self.adoptedValues(configuration, installation),
       logsPageImages: configuration.logsPageImages)
     settingsFile = Guarded(file)
     files.awaitFormerServer()
@@ -150,20 +136,38 @@ package final class PostgreSQLServer: Sendable {
     if !program.inheritedDescriptors.isEmpty { program.environment += ["BOREALIS_HAS_SHARED_MEMORY=1"] }
     if program.inheritedDescriptors.count > 2 { program.environment += ["BOREALIS_HAS_LOCAL_CACHE=1"] }
   }
-  /// Returns the limits that a server needs in order to replay the WAL of another one.
-  private static func minima(
-    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ owner: ServiceUser?
-  ) throws(ServerError) -> [String: Int] {
-    var minima: [String: Int] = try ControlData(of: configuration.dataDirectory, by: installation, owner).minima
-    let (name, origins): (String, Int) = configuration.adopted.originsForReplay(version: installation.version)
-    if configuration.recovery != nil { minima[name] = origins }
-    return minima
+  /// Returns the inputs from which a server's parameters are derived.
+  private static func settings(
+    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ files: ServerFiles,
+    _ owner: ServiceUser?
+  ) throws(ServerError) -> ServerSettings {
+    let version: Int = installation.version
+    var settings: ServerSettings = ServerSettings(
+      version: version, capacity: configuration.bounds.upperBound, isTransient: configuration.isTransient,
+      diskCapacity: configuration.diskCapacity)
+    settings.least = configuration.bounds.lowerBound
+    settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
+    // A standby exits if it finds an in-place tablespace without `allow_in_place_tablespaces`, which this turns on.
+    // Versions below 15 may lack it, so their standbys, like all primaries, get it only if the data already needs it.
+    settings.mayHaveOwnTablespaces = configuration.hasOwnTablespaces || configuration.isInRecovery && version >= 15
+    settings.progressMilliseconds = configuration.progressMilliseconds
+    settings.hasParallelQuery = configuration.features.hasParallelQuery
+    if !configuration.features.models.isEmpty {
+      settings.extensionPath = ModelExtension.parameter(of: installation, in: files.directory)
+    }
+    settings.adoptedLimits = configuration.adopted.limits
+    guard configuration.isInRecovery else { return settings }
+    settings.minima = try ControlData(of: configuration.dataDirectory, by: installation, owner).minima
+    let (name, origins): (String, Int) = configuration.adopted.originsForReplay(version: version)
+    if configuration.recovery != nil { settings.minima[name] = origins }
+    return settings
   }
   /// Returns the adopted values with which a server starts, and warns of those that it must omit.
-  private static func adoptedValues(
-    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, isInRecovery: Bool
-  ) -> [String: String] {
-    let values: [String: String] = configuration.adopted.values(for: installation, isInRecovery: isInRecovery)
+  private static func adoptedValues(_ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation)
+    -> [String: String]
+  {
+    let values: [String: String] = configuration.adopted.values(
+      for: installation, isInRecovery: configuration.isInRecovery)
     for (name, value) in configuration.adopted.values.sorted(by: <)
     where values[name] == nil && configuration.parameters[name] == nil {
       configuration.onLog(

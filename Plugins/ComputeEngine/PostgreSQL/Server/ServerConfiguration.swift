@@ -35,6 +35,8 @@ package struct ServerConfiguration: Sendable {
   /// The replication role.
   package var role = Role.primary
   var recovery: Recovery?
+  /// Whether the server begins by replaying the WAL of another one.
+  var isInRecovery: Bool { role != .primary || recovery != nil }
   /// The outside server that a writer follows.
   var source: StandbySource? { if case .following(let source) = recovery { source } else { nil } }
   /// Finds the login of internal connections during that recovery.
