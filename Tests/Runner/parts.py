@@ -50,7 +50,7 @@ PG_RARE_CASES = PG + (
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + (
     r"(PostgreSQLTests/(Cluster|Up|UpKill|LongFork)|CommitDelay|Cutover|PoolScheduler|Refusal|Replication"
-    r"|Standby(Copy)?)Tests"
+    r"|Standby(Copy|Following|Simulation)?)Tests"
 )
 MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 READER_CLIENTS = 'Tests/EndToEnd/Replication/reader_clients.py "$BOREALIS"'
@@ -561,11 +561,14 @@ PARTS = [
     Part("standby-long", LONG, 240, 2400,
          scripts("Replication", standby="refusals changing_source failovers partners interrupted_copy "
                  "client_certificates full_disk imports"), needs=("aws",), needs_root=True),
+    Part("standby-history", LONG, 300, 2400, scripts("Replication", standby_history=""), needs=("aws",),
+         needs_root=True),
     Part("standby-differences", LONG, 200, 2400, scripts("Replication", standby_differences=""), needs=("aws",)),
     Part("standby-copies", LONG, 300, 2400, scripts("Replication", standby_copies=""), needs=("aws",)),
-    Part("standby-versions", LONG, 600, 3600,
+    Part("standby-versions", LONG, 800, 3600,
          f'for server in {servers("13.23", "14.23", "16.14", "17.10", "18.6")}; do (PATH="$(realpath $server):$PATH"; '
          + scripts("Replication", standby="follow_and_promote") + " && "
+         + scripts("Replication", standby_history="rolled_back lost_at_start") + " && "
          + scripts("Replication", standby_copies="names minimal_wal") + ") || exit; done; "
          + scripts("Replication", standby="other_builds after_promotion"),
          needs=("aws", "postgresql-versions", "postgresql17")),

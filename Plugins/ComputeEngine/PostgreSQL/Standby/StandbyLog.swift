@@ -8,6 +8,8 @@ struct StandbyLog: Sendable {
 
   var lastError: String?
   var finalError: String?
+  /// Whether the server has tried to connect without an admission since its last stream began.
+  var wasKeptOut: Bool = false
   /// Whether replay has paused, because the source has raised a parameter such as `max_connections`.
   var needsRestart: Bool = false
   /// Whether the process that replays has failed, which ends the server.
@@ -27,10 +29,11 @@ struct StandbyLog: Sendable {
   mutating func note(_ line: String) {
     guard let (head, message) = Self.parse(line) else { return }
     if message.hasPrefix("startup process (") { hasFailedReplay = true }
-    if message.hasPrefix("started streaming WAL") { finalError = nil }
+    if message.hasPrefix("started streaming WAL") { (finalError, wasKeptOut) = (nil, false) }
+    let isKeptOut: Bool = message.contains(PostgreSQLServer.admissionFile)
+    if isKeptOut { wasKeptOut = true }
     // The monitor itself ends connections and refuses new ones.
-    let isOwn: Bool = message.contains("administrator command") || message.contains(PostgreSQLServer.admissionFile)
-    if head.hasSuffix("FATAL"), !isOwn { lastError = message }
+    if head.hasSuffix("FATAL"), !isKeptOut, !message.contains("administrator command") { lastError = message }
     if Self.finalMessages.contains(where: { message.contains($0) }) { finalError = message }
     if message.contains("insufficient parameter settings") { needsRestart = true }
   }

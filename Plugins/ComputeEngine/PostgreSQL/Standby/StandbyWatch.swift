@@ -58,7 +58,7 @@ struct StandbyWatch {
       } else {
         try remember(answers, server, in: world)
         // A source that shuts down refuses connections while it still sends its last WAL.
-        if server.replay?.isStreaming == false { upstream = nil }
+        if server.replay.map({ !$0.isStreaming }) ?? world.log.wasKeptOut { upstream = nil }
         let reasons: String = answers.map(Self.describe).joined(separator: "; ")
         result.problem = "the source cannot be queried (\(reasons)); check it, or correct --standby-of"
       }
