@@ -74,6 +74,7 @@ def names(space: Workspace) -> None:
     equal(json.loads(Path("trial/cluster.json").read_text())["superuser"], "owner")
     equal(space.sql("trial", "SELECT current_user"), "owner")
     equal(standby.tool("secrets password").strip(), owner.password)
+    equal(space.at("trial", "latest", "SELECT current_user || count(*) FROM accounts"), "owner50")
     standby.check()
 
 

@@ -65,6 +65,10 @@ struct RewindHandler {
       configuration.overrides["allow_alter_system"] = "on"
     }
     if rewind == .restore { try removeStatementStatistics() }
+    // No server has told this cluster yet which databases it has besides the usual ones, which may be gone.
+    let databases: [String] = CatalogNames.databases(CatalogNames.reader(of: files))
+    starter.engine.hints.note(
+      databases: databases.filter { !["postgres", "template0", "template1"].contains($0) }, of: starter.cluster)
     let server: PostgreSQLServer = try starter.launch(configuration, on: storage)
     defer {
       server.terminate()

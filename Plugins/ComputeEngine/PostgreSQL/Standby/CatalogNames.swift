@@ -1,3 +1,5 @@
+import BorealisFileSystem
+
 /// Reads the names of roles and databases from the files of the shared catalogs, which needs no login.
 ///
 /// The names are only candidates. They include those of deleted rows, and lack those that are only in the server's buffers.
@@ -10,6 +12,15 @@ enum CatalogNames {
   /// The offsets in a row of `pg_authid` or `pg_database`, both of which begin with the OID and the name.
   private static let (name, isSuperuser, canLogIn): (Range<Int>, Int, Int) = (4..<68, 68, 72)
 
+  /// Returns the reader of the data directory on a volume.
+  static func reader(of files: VolumeFileSystem) -> Reader {
+    { name in
+      guard let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)") else { return [] }
+      defer { try? files.close(file) }
+      let size: Int = Int(clamping: (try? files.attributes(of: file).size) ?? 0)
+      return (try? files.read(file, at: 0, count: min(size, bytesMax))) ?? []
+    }
+  }
   /// Returns the roles that can log in, beginning with the superusers.
   static func roles(_ read: Reader) -> [String] {
     let all: [[UInt8]] = rows(of: 1260, read).filter { $0[canLogIn] != 0 }

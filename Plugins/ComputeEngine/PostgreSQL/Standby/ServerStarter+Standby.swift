@@ -173,12 +173,7 @@ extension ServerStarter {
   }
   private func stoppedData(of configuration: ServerConfiguration, _ files: VolumeFileSystem) throws -> StoppedData {
     let owner: ServiceUser? = try configuration.account?.user ?? ServiceUser.needed(configuration.serviceUser)
-    return StoppedData(path: configuration.dataDirectory, owner: owner) { name in
-      guard let file = try? files.file(at: "\(Self.data)/\(name)") else { return [] }
-      defer { try? files.close(file) }
-      let size: Int = Int(clamping: (try? files.attributes(of: file).size) ?? 0)
-      return (try? files.read(file, at: 0, count: min(size, CatalogNames.bytesMax))) ?? []
-    }
+    return StoppedData(path: configuration.dataDirectory, owner: owner, read: CatalogNames.reader(of: files))
   }
   /// Throws if a standby, which cannot rebuild an index, has another C library than its copy.
   func checkCollationOfStandby(_ files: VolumeFileSystem) throws {
