@@ -19,7 +19,7 @@ enum ControlFile {
     set(checksumVersion, to: 0, in: &fields)
     return fields + crc(fields)
   }
-  /// Returns the position of the record with which the source has announced `wal_level=minimal`, if replay failed there.
+  /// Returns the position of the record that announces `wal_level=minimal`, if replay has failed there.
   static func startOfMinimalWAL(in control: [UInt8]) -> UInt64? {
     guard let fields = fields(of: control), number(walLevel, in: fields) == 0 else { return nil }
     let end: UInt64 = number(minRecoveryPoint, in: fields)

@@ -48,7 +48,7 @@ struct BaseBackup {
     try target.finish()
   }
 
-  /// Returns the slot that keeps the WAL until it has arrived, or nil if the source has no room for one.
+  /// Returns the slot that keeps the WAL until it has arrived, or nil if the source cannot create one.
   ///
   /// Unless the cluster has a slot, it is a temporary one, which ends with `admin` even if this process is killed.
   private func holdWAL(on admin: SourceSession) throws(SQLError) -> String? {

@@ -2,7 +2,7 @@ import BorealisFileSystem
 
 /// Reads the names of roles and databases from the files of the shared catalogs, which needs no login.
 ///
-/// The names are only candidates. They include those of deleted rows, and lack those that are only in the server's buffers.
+/// The names are only candidates. They include deleted rows, and lack those that are only in the server's buffers.
 enum CatalogNames {
   /// Returns the first bytes of a file of the data directory, up to `bytesMax`, or none if it cannot be read.
   typealias Reader = @Sendable (String) -> [UInt8]
