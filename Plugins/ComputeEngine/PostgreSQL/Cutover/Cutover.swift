@@ -48,7 +48,10 @@ package struct Cutover {
     let copy: CutoverServer = try reporting("the copy has failed") {
       try self.copy(to: target, rows: true, checkSignals)
     }
-    try reporting("the database was copied, but differs") { try Self.refuse(refusal(of: compare(with: copy))) }
+    try reporting("the database was copied, but differs") {
+      let remedy: String = "make these equal before you use the target; a later copy can accept each"
+      try Self.refuse(refusal(of: compare(with: copy), remedy: remedy))
+    }
   }
   /// Copies the schema and the roles, and then publishes the source's tables.
   package func prepare(target: String, checkSignals: @escaping () throws -> Void) throws {
@@ -116,16 +119,18 @@ package struct Cutover {
     return comparison
   }
   /// Reports the differences that the user has accepted, and returns the lines that refuse the others.
-  private func refusal(of comparison: DatabaseComparison) throws(SQLError) -> [String] {
+  private func refusal(
+    of comparison: DatabaseComparison, remedy: String = "make these equal, or accept each"
+  ) throws(SQLError) -> [String] {
     let differences: [AcceptedDifferences.Finding] = try comparison.differences().map(\.finding)
     for name in accepted.names {
       let text: String? = differences.first { $0.name == name }?.text
       onProgress(text.map { "accepted: \($0)" } ?? "note: no difference has the name '\(name)'")
     }
-    return accepted.refusal(of: differences, remedy: "make these equal, or accept each")
+    return accepted.refusal(of: differences, remedy: remedy)
   }
 
-  /// Compares the definitions and all rows, and then calls `body` with a function that fails if that comparison no longer holds.
+  /// Compares the databases, and then calls `body` with a function that fails if that comparison no longer holds.
   private func verifying(_ target: CutoverServer, _ body: (_ verify: @escaping () throws -> Void) throws -> Void) throws
   {
     for note in try source.notesAsSource() { onProgress("note: \(note)") }

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Ends the writes to the source of a cutover, with only the privileges of the database's owner; all calls block.
 ///
-/// A connection limit of 0 keeps out everyone but superusers and background workers, whose new sessions are read-only by
-/// default. Both settings outlast this process. While it runs, table locks also keep those from committing a write.
+/// A connection limit of 0 keeps out everyone but superusers and background workers, whose new sessions are read-only
+/// by default. Both settings outlast this process. While it runs, table locks also keep those from writing.
 final class SourceLock: @unchecked Sendable {
   // @unchecked: another thread calls only `abandon`, which uses only `rescuer`, and `state` guards that.
   private enum State { case open, closed, handedOver }
