@@ -7,7 +7,7 @@ import BorealisSystem
 /// The promotion makes that start fail. The process then starts the cluster again, which ends the recovery.
 final class EarlyPromotion: Sendable {
   private struct State: Sendable {
-    /// The parts of the start that is under way, or nil while it accepts no promotion.
+    /// The parts of the start that is in progress, or nil while it accepts no promotion.
     var start: (engine: ServerEngine?, fileWriter: ClusterFileWriter)?
     var isCommitting: Bool = false
     /// The position of a promotion that has passed its commit point, until the running cluster has reported it.

@@ -152,7 +152,7 @@ struct StandbyService: ClusterFeature {
       "password": review?.passwordNote,
     ].compactMapValues(\.self)
   }
-  /// Restarts an instance that is still a standby, or waits for the start that is under way.
+  /// Restarts an instance that is still a standby, or waits for the start that is in progress.
   private func restartAsPrimary() async throws {
     let deadline: ContinuousClock.Instant = .now + Self.startTimeout
     while .now < deadline {

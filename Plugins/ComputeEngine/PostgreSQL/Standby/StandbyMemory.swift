@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisFileSystem
 
-/// What a standby has seen of its source and cannot read from its own WAL, which is the volume's file `/standby-memory`.
+/// What a standby has seen of its source and cannot read from its own WAL: the volume's file `/standby-memory`.
 struct StandbyMemory: Equatable {
   /// A server of the source that lacks WAL which the standby has.
   struct Divergence: Equatable {
