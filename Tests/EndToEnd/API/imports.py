@@ -256,6 +256,9 @@ def machines(work: Workspace) -> None:
         equal(holds(work), [])
         contains(import_cluster(fleet, backup, "shop", "--source-key", key, code=1).output, "already exists")
 
+        # Only the backup has the record of that move.
+        contains(import_cluster(fleet, source, "late", "--move", code=1).output, "already taken", "borealis claim")
+        work.tool("claim", "source", "--as", "original")
         process = start_import(fleet, source, "late", "--move")
         wait_until("the source is held", lambda: holds(work), 0.1)
         # nsenter stops itself when it sees that its child has stopped, which must precede the signal to continue.
