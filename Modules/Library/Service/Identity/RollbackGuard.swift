@@ -8,8 +8,8 @@ import BorealisSystem
 /// Keeps a writer from opening a volume on other machines whose backup has later commits.
 ///
 /// That happens when the machines return to an older state, as with snapshots of virtual machines. Unlike
-/// `IdentityGuard`, it stores no refusal. A writer that has just been replaced sees its successor's commits in the backup
-/// too, and must be able to open the volume again later.
+/// `IdentityGuard`, it stores no refusal. A writer that has just been replaced sees its successor's commits in the
+/// backup too, and must be able to open the volume again later.
 package final class RollbackGuard: Sendable {
   /// The beginning of a refusal, by which a service recognizes it in the report of a host.
   package static let finding: String = "the volume was rolled back"
