@@ -120,7 +120,7 @@ extension CatalogScope {
     ]
   }
   private var triggerDefinitions: [ObjectKind] {
-    // Only `pg_get_triggerdef` can print the condition. `text` passes over quotes, in which a name could imitate syntax.
+    // Only `pg_get_triggerdef` can print the condition. `text` skips quotes, in which a name could imitate syntax.
     let text: String = #"(?:[^"'']|"[^"]*"|''[^'']*'')*"#
     let parts: String = #"""
       regexp_match(pg_get_triggerdef(t.oid), '^(\#(text) FOR EACH [A-Z]+ )WHEN \((\#(text))\) (EXECUTE FUNCTION \#(text))$')
@@ -227,7 +227,7 @@ extension CatalogScope {
         "format('the extension %I', extname)", from: "pg_extension", [Property("schema", "extnamespace::regnamespace")]),
     ]
   }
-  /// The default privileges, and the privileges that users have changed on the objects of the server and its extensions.
+  /// The default privileges, and those that users have changed on the objects of the server and its extensions.
   private var otherPrivileges: [ObjectKind] {
     let defaults: String = """
       concat('the default privileges of ', defaclrole::regrole, ' on ', CASE defaclobjtype WHEN 'r' THEN 'tables'
