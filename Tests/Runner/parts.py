@@ -564,6 +564,8 @@ PARTS = [
     Part("standby-history", LONG, 300, 2400, scripts("Replication", standby_history=""), needs=("aws",),
          needs_root=True),
     Part("standby-differences", LONG, 200, 2400, scripts("Replication", standby_differences=""), needs=("aws",)),
+    Part("standby-machines", LONG, 150, 2400, scripts("Replication", standby_differences="machines"),
+         needs=("aws", "etcd"), needs_root=True),
     Part("standby-copies", LONG, 300, 2400, scripts("Replication", standby_copies=""), needs=("aws",)),
     Part("standby-versions", LONG, 800, 3600,
          f'for server in {servers("13.23", "14.23", "16.14", "17.10", "18.6")}; do (PATH="$(realpath $server):$PATH"; '

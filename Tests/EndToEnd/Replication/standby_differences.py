@@ -4,6 +4,7 @@
 import re
 import shlex
 import shutil
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from support.checks import contains, equal, expect
 from support.directory import Workspace
 from support.exported import Exported
 from support.imports import import_cluster
+from support.machines import Fleet, isolate, settle
 from support.outside_postgresql import OutsidePostgreSQL
 from support.scenarios import run_scenarios
 from support.service import Service
@@ -110,6 +112,34 @@ def moved(space: Workspace) -> None:
         equal(replace(as_app(service.login("shop")), database="postgres").sql(query), "2027-04-03|C")
 
 
+def machines(space: Workspace) -> None:
+    """The adopted values survive a move into a service of three machines, and the loss of two of them in turn."""
+    standby, query = Standby(space), "SELECT '03/04/2027'::date, count(*) FROM days"
+    with plain_source() as source:
+        configure(source, datestyle="iso, dmy")
+        standby.create(uri(source.login), *SINGLE)
+        source.sql("CREATE TABLE days AS SELECT '01/02/2027'::date AS day; GRANT ALL ON days TO app")
+        source.stop("fast")
+    contains(standby.promote(), "every commit")
+    space.stop("trial")
+    with Fleet(space.binary) as fleet:
+        contains(import_cluster(fleet, space.path / "trial", "shop", "--move", "--instances", "2").output, "was moved")
+        login = replace(as_app(fleet.login("shop")), database="postgres")
+        reader = replace(login, host=fleet.cluster("shop")["ReaderEndpoint"])
+        for count in (2, 3):
+            settle(fleet)
+            members = fleet.cluster("shop")["DBClusterMembers"]
+            (writer,) = (one["DBInstanceIdentifier"] for one in members if one["IsClusterWriter"])
+            zone = fleet.rds.describe_db_instances(DBInstanceIdentifier=writer)["DBInstances"][0]["AvailabilityZone"]
+            lost = fleet.machines[zone[-1]]
+            fleet.route(avoiding=lost.name)
+            lost.lose()
+            login.sees("SELECT pg_is_in_recovery()", "f")
+            login.sql("INSERT INTO days VALUES ('01/02/2027')")
+            lost.boot()
+            reader.sees(f"{query} WHERE day = '2027-02-01'", f"2027-04-03|{count}")
+
+
 def files_and_logins(space: Workspace) -> None:
     """Missing files and locked-out roles are named before the copy, and again at the promotion if they are new."""
     standby = Standby(space)
@@ -197,4 +227,8 @@ def origins(space: Workspace) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(parameters, moved, files_and_logins, sort_order, origins, setup=Workspace)
+    if sys.argv[2:] == ["machines"]:
+        isolate()
+        run_scenarios(machines, setup=Workspace)
+    else:
+        run_scenarios(parameters, moved, files_and_logins, sort_order, origins, setup=Workspace)
