@@ -64,6 +64,8 @@ def faults(fleet: Fleet) -> None:
         wait_until("the target has a writer", lambda: target.attempt("SELECT pg_current_wal_lsn()").returncode == 0)
         equal(target.sql("SELECT subenabled FROM pg_subscription"), "f")
         equal(contents(application.move(target)[1]), contents(connect(superuser)))
+        # The lost machine may not have closed its connection to the source.
+        superuser.sees("SELECT count(*) FROM pg_replication_slots WHERE active", "0")
         guide.run(REMOVAL)
 
 
