@@ -89,6 +89,12 @@ import Testing
     #expect(catalogs.filter { $1.globalClusters[0].home == nil }.map(\.key) == ["west"])
   }
 
+  @Test func aWaitingPrimaryMayFailOverToItself() throws {
+    var cluster = try #require(catalogs["west"]?.clusters[0])
+    cluster.replication = RegionReplication(databaseID: "west", failoverFrom: "west", failoverExpires: 10)
+    #expect(catalogs["west"]?.isFailoverOutdated(of: cluster, now: 10) == false)
+  }
+
   @Test mutating func aDelayedFailoverIsOutdated() throws {
     var cluster = try #require(catalogs["north"]?.clusters[0])
     cluster.replication = RegionReplication(databaseID: "west", failoverFrom: "west", failoverExpires: 10)

@@ -82,7 +82,7 @@ extension Catalog {
   /// A service may be down for a long time before it carries a request out, while another Region accepts writes.
   func isFailoverOutdated(of cluster: ClusterRecord, now: UInt64) -> Bool {
     guard let expires = cluster.replication?.failoverExpires else { return false }
-    return now > expires || primary(of: cluster)?.id != cluster.replication?.failoverFrom
+    return now > expires || globalCluster(of: cluster)?.members.first != cluster.replication?.failoverFrom
   }
   /// Makes the primary that the volumes name the first member of each global cluster, and lets it replicate.
   mutating func followPrimaries() {
