@@ -208,7 +208,7 @@ extension EventType {
     case .standbySlotCreated:
       Definition(.warning, fields: [.instance], meaning: "A standby cluster has created its slot on a new primary.")
     case .standbyRolesLockedOut:
-      Definition(.warning, fields: [.instance], meaning: "A standby cluster has roles with MD5 passwords.")
+      Definition(.warning, fields: [.instance], meaning: "A standby cluster has roles that cannot log in.")
     case .standbyRecoveryShortened:
       Definition(
         .warning, fields: [.instance],

@@ -291,7 +291,9 @@ import Testing
       try FileManager.default.moveItem(atPath: folder + ".old", toPath: folder)
 
       let again = try await GlobalDatabase.start(configuration)
-      #expect(try again.status().regions[0].trouble?.contains("us has commits") == true)
+      try await eventually("the status names the cause") {
+        (try? again.status())?.regions[0].trouble?.contains("us has commits") == true
+      }
       #expect(try await again.failover(allowingLoss: true).to == "us")
       try await expect([1], in: "eu", of: again)
       await again.stop()
