@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -113,7 +114,7 @@ def all_rolled_back(fleet: Fleet) -> None:
     fleet.backup = f"{fleet.work}/backups"
     fleet.join()
 
-    def restart(action) -> None:
+    def restart(action: Callable[[str], object]) -> None:
         for machine in fleet.machines:
             machine.kill()
         for machine in fleet.machines:

@@ -15,7 +15,9 @@ struct CutoverServer: ReplicatedServer {
     SELECT pid FROM pg_stat_subscription
     WHERE subname = '\(name)' AND relid IS NULL AND subid IN (SELECT srsubid FROM pg_subscription_rel)
     """
-  /// The objects that move. An extension creates its own on each server, in the version that it has there.
+  /// The objects that move.
+  ///
+  /// An extension creates its own on each server, in the version that it has there.
   static let scope: CatalogScope = CatalogScope(
     ignoredSchemas: "^pg_|^information_schema$|^\(name)$", ignoredGrantees: MovedRoles.ofProvider,
     hasExtensionMembers: false)

@@ -107,7 +107,9 @@ final class DatabaseComparison {
       UNION ALL SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = pg_my_temp_schema() ORDER BY 1
       """)
   }
-  /// Returns the extensions whose version is older on the target. A dump creates the newest that a server has.
+  /// Returns the extensions whose version is older on the target.
+  ///
+  /// A dump creates the newest that a server has.
   private func olderExtensions() throws(SQLError) -> [ObjectDifference] {
     let kind: ObjectKind = ObjectKind(
       "format('the extension %I', extname)", from: "pg_extension", [ObjectKind.Property("version", "extversion")])

@@ -5,7 +5,9 @@ struct ObjectKind {
   struct Property {
     /// What messages call the property.
     let label: String
-    /// The SQL of its value. A list has one element on each line.
+    /// The SQL of its value.
+    ///
+    /// A list has one element on each line.
     let value: String
     let form: Inventory.Form
 
@@ -13,7 +15,9 @@ struct ObjectKind {
       (self.label, self.value, self.form) = (label, value, form)
     }
   }
-  /// The SQL of an object's name, such as "the policy own of public.notes". Kinds can add properties to one name.
+  /// The SQL of an object's name, such as "the policy own of public.notes".
+  ///
+  /// Kinds can add properties to one name.
   let name: String
   /// The `FROM` and `WHERE` clauses.
   let source: String
