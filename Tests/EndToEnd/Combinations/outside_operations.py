@@ -167,6 +167,18 @@ def move_in(d: Deployment, number: int) -> None:
     move.remove()
 
 
+@operation("outside servers", when=lambda d: d.is_postgresql and d.allows_partners() and not d.repair)
+def copy_in(d: Deployment, number: int) -> None:
+    """Copies a database of a plain server into production through a dump, and drops it again."""
+    d.allow_logical_replication()
+    move = PostgreSQLMove(d, subscribes=False)
+    move.sql("INSERT INTO items SELECT FROM generate_series(1, 100)")
+    d.tool("cutover", "copy", *move.arguments, prefix=move.prefix)
+    found = move.on_target("INSERT INTO items DEFAULT VALUES", "SELECT count(*), max(id) FROM items")
+    require(found == [["101", "101"]], "a copy brings every row and sequence", found)
+    move.remove()
+
+
 @operation("outside servers", weight=2, when=lambda d: "publisher" in d.partners)
 def stop_or_start_replication(d: Deployment, number: int) -> None:
     incoming[0].switch()

@@ -104,7 +104,7 @@ class PostgreSQLSubscriber(PostgreSQLServer):
 class PostgreSQLMove(PostgreSQLServer):
     """A plain server whose table `items` is replicated into a new database of production, for `borealis cutover`."""
 
-    def __init__(self, d: Deployment) -> None:
+    def __init__(self, d: Deployment, subscribes: bool = True) -> None:
         super().__init__(d)
         name, login, master = "borealis_cutover", self.server.login, d.master()
         self.sql("CREATE TABLE items (id serial PRIMARY KEY)")
@@ -116,6 +116,9 @@ class PostgreSQLMove(PostgreSQLServer):
         self.prefix = ("env", f"--chdir={self.server.path}", f"PGPASSFILE={passwords}")
         self.arguments = ["--source", f"host={login.host} port={login.port} user={login.user} dbname=postgres"]
         self.arguments += ["--target", f"host={host} port={port} user={master.user} dbname=moved"]
+        self.subscribes = subscribes
+        if not subscribes:
+            return
         d.tool("cutover", "prepare", *self.arguments, prefix=self.prefix)
         source = "{} host={} port={}".format(self.server.connection, *reachable(login.port))
         options = " WITH (streaming = off)" if int(self.on_target("SHOW server_version_num")[0][0]) >= 160000 else ""
@@ -127,9 +130,10 @@ class PostgreSQLMove(PostgreSQLServer):
         return query(self.d.master(), *statements, database="moved")
 
     def remove(self) -> None:
-        self.on_target(
-            "ALTER SUBSCRIPTION borealis_cutover SET (slot_name = NONE)", "DROP SUBSCRIPTION borealis_cutover"
-        )
+        if self.subscribes:
+            self.on_target(
+                "ALTER SUBSCRIPTION borealis_cutover SET (slot_name = NONE)", "DROP SUBSCRIPTION borealis_cutover"
+            )
         self.d.eventually(lambda: query(self.d.master(), "DROP DATABASE IF EXISTS moved"))
         self.server.__exit__(None)
 
