@@ -296,7 +296,8 @@ def rolled_back_machines(fleet: Fleet) -> None:
     equal(fleet.cluster("orders")["Status"], "failed")
 
     (command,) = re.findall(r"`borealis (claim [^`]*)`", event)
-    fleet.leader().borealis(*command.replace("DIR", str(fleet.directory)).split())
+    leader = fleet.leader()
+    leader.borealis(*command.replace("DIR", str(leader.directory)).split())
     login.sees("SELECT sum(n) FROM t", "7")
     wait_until("the cluster is available", lambda: fleet.cluster("orders")["Status"] == "available", 1)
     await_health(fleet)
